@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use swim_cluster::internal::file::Readers;
-use swim_cluster::internal::{BackgroundFile, DataDir, Knowledge};
+use swim_cluster::internal::{BackgroundFile, DataDir};
 use swim_cluster::kv::Copies;
 use swim_cluster::{Decline, EventItem, EventStream, MemberState, QueryItem, QueryStream};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -131,7 +131,7 @@ impl Dispatcher {
         let mut former_members = pin!(self.known.read(node.clone()));
         let mut former_items = pin!(self.items.read());
         let mut members_known = pin!(informed(node.clone(), |it| !it.members.awaits_members()));
-        let mut fetched = pin!(informed(node.clone(), |it| it.knowledge == Knowledge::Complete));
+        let mut fetched = pin!(informed(node.clone(), |it| it.progress.is_settled));
         let (mut is_compared, mut is_fetched) = (false, false);
         let mut keys = node.kv().watch("");
         let mut saves = interval(SAVE_INTERVAL);

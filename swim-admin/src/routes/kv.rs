@@ -12,7 +12,6 @@ use futures_util::{StreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use swim_cluster::internal::Knowledge;
 use swim_cluster::kv::{Copies, KvError, MAX_KEY, MAX_VALUE, Update, WriteError};
 use swim_util::json::JsonText;
 
@@ -189,15 +188,15 @@ pub(crate) async fn value(
 ) -> Result<Response, ApiError> {
     let view = admin.node.kv().views().borrow().clone();
     let Some(value) = view.copies.of(&member).and_then(|keys| keys.get(&key)) else {
-        let is_unknown = matches!(view.knowledge, Knowledge::Fetching | Knowledge::Awaiting)
-            && view.copies.of(&member).is_none()
+        let may_exist = view.progress.knowledge.is_partial() && view.copies.of(&member).is_none()
             && member != admin.node.name()
             // A node without keys and values never fetches any.
             && admin.node.kv().stats().await.is_ok();
+        if may_exist && let Some(cause) = &view.progress.error {
+            let error = format!("this agent has not fetched the keys of {member:?} yet: {cause}");
+            return Err(ApiError::busy(error));
+        }
         return Err(match view.members.views().get(&member) {
-            _ if is_unknown => {
-                ApiError::busy(format!("this agent has not fetched the keys of {member:?} yet"))
-            }
             Some(_) => ApiError::not_found(format!("{member:?} has no key {key:?}")),
             None => ApiError::not_found(format!("no member is named {member:?}")),
         });

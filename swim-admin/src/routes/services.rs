@@ -418,7 +418,7 @@ pub(crate) fn describe_targets() -> Operation {
         .json::<Vec<Target>>("The targets, in the format of `http_sd_configs`.")
         .error(400, "`agents` is set together with `service` or `all`, or `port` without it.")
         .error(400, "`agents` is set without `port`, and this API listens on a Unix socket.")
-        .error(503, "The agent has not fetched the services of the other members yet.")
+        .error(503, "The agent has not joined, or has not fetched the services of the others yet.")
         .error(503, "The agent awaits members after its restart, or has left.")
 }
 
@@ -431,11 +431,9 @@ pub(crate) async fn targets(
     if if agents { service.is_some() || all } else { port.is_some() } {
         return Err(ApiError::bad_request("expected service and all, or agents and port"));
     }
-    let (summary, members) = (catalog.summary(), admin.node.members());
-    if summary.awaiting {
-        return Err(ApiError::busy("this agent has restarted, and awaits members: see swim info"));
-    } else if !summary.synced {
-        return Err(ApiError::busy("this agent has not fetched the services of the cluster yet"));
+    let (error, members) = (catalog.error_of_lists(), admin.node.members());
+    if let Some(error) = error {
+        return Err(ApiError::busy(error.to_string()));
     } else if !members.local().state.is_live() {
         return Err(ApiError::busy("this agent has left its cluster"));
     }

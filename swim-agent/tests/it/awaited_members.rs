@@ -42,7 +42,10 @@ fn nothing_is_removed_until_the_wait_ends() {
         "warning: the agent has restarted, and awaits b\n"
     );
 
+    assert!(agent.process.stderr().contains("awaits the members from before its restart: b"));
+
     agent.ok(&["force-leave", "b"]);
+    until("the end is logged", || agent.process.stderr().contains("no longer awaits members"));
     until("the handler gets both events", || events().lines().count() == 3);
     assert!(events().contains("member-leave") && events().contains("service gone"), "{}", events());
     assert_eq!(get(&agent, "/v1/sd/prometheus").0, 200);

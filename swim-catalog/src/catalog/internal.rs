@@ -14,6 +14,11 @@ use crate::view::listing::{Listing, Listings};
 
 #[doc(hidden)]
 impl Catalog {
+    /// Returns why clients get no list of all instances or members at present, and the way out.
+    pub fn error_of_lists(&self) -> Option<Arc<str>> {
+        self.index().error.clone()
+    }
+
     /// Like [`start`](Self::start), but the stored services leave room for a first
     /// [`configure`](Self::configure) with these services, which must be valid.
     pub async fn start_before(node: &Node, data_dir: Option<&Path>, services: &[Service]) -> Self {

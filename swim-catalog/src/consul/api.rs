@@ -26,9 +26,6 @@ use crate::view::index::Index;
 use crate::view::listing::Listing;
 use crate::view::selection::{Candidates, Policy};
 
-const NOT_FETCHED: &str = "this agent has not fetched the services of the cluster yet";
-const AWAITING: &str = "this agent has restarted, and awaits members that this answer could lack";
-
 pub(super) type Answer = Result<Response, Refusal>;
 
 #[derive(Clone)]
@@ -80,14 +77,8 @@ impl Api {
             let index = self.catalog.index();
             let certainty = topic.certainty(&index);
             let is_refused = certainty == Certainty::Unknown || parameters.is_consistent;
-            match index.knowledge {
-                Knowledge::Fetching => return Err(Refusal::unavailable(NOT_FETCHED)),
-                Knowledge::Awaiting if is_refused => return Err(Refusal::unavailable(AWAITING)),
-                Knowledge::Isolated if is_refused => {
-                    let why = "this agent reaches no other member, so it has no consistent answer";
-                    return Err(Refusal::unavailable(why));
-                }
-                _ => {}
+            if is_refused && index.knowledge != Knowledge::Complete {
+                return Err(refusal(&index));
             }
             let stamp = self.watchers.stamp(watched, &index, known);
             let view = View {
@@ -117,21 +108,30 @@ impl Api {
     ) -> Answer {
         let name = name.to_ascii_lowercase();
         let topic = Topic::Service(name.clone());
-        let select = |index: &Index| (index.candidates(&name), topic.certainty(index));
-        let choose = |(mut candidates, certainty): (Candidates, _), view: View| {
+        let select = |index: &Index| {
+            let is_partial = topic.certainty(index) == Certainty::Partial;
+            (index.candidates(&name), is_partial.then(|| refusal(index)))
+        };
+        let choose = |(mut candidates, if_empty): (Candidates, Option<Refusal>), view: View| {
+            let is_usable = |it: Listing| {
+                let passes = |it| parameters.filter.accepts(&parse_row(&row(&view, it)));
+                it.is_healthy()
+                    && view.selects(it.member())
+                    && (!parameters.filter.is_set() || passes(it))
+            };
             if parameters.has_own_criteria() {
-                // The policy could keep only instances that the criteria then reject.
+                // The choice could keep only instances that the criteria then reject.
                 candidates.policy = Policy { prefer_zone: false, avoid_hosts: false };
+                candidates.prefers_own = candidates.prefers_own
+                    && candidates.choose(&parameters.selection).into_iter().cloned().any(is_usable);
             }
             let selecting = view.clone();
             let found = candidates.into_chosen(&parameters.selection);
             let found = found.filter(move |it| selecting.selects(it.member()));
-            let is_usable = |it: Listing| {
-                let passes = |it| parameters.filter.accepts(&parse_row(&row(&view, it)));
-                it.is_healthy() && (!parameters.filter.is_set() || passes(it))
-            };
-            if certainty == Certainty::Partial && !found.clone().any(is_usable) {
-                return Err(Refusal::unavailable(AWAITING));
+            if let Some(refusal) = if_empty
+                && !found.clone().any(is_usable)
+            {
+                return Err(refusal);
             }
             let preferred = parameters.prefers_own.then(|| self.catalog.node().name().to_owned());
             let first = preferred.is_some().then(|| found.clone());
@@ -147,6 +147,13 @@ impl Api {
         };
         self.answer(parameters, topic.clone(), select, choose).await
     }
+}
+
+/// Returns the error of an agent that does not know its whole cluster.
+fn refusal(index: &Index) -> Refusal {
+    let isolated = "this agent reaches no other member, so it has no consistent answer; ask \
+                    without consistent";
+    Refusal::unavailable(index.error.as_deref().unwrap_or(isolated))
 }
 
 fn parse_row(text: &[u8]) -> serde_json::Value {

@@ -14,6 +14,7 @@ use tokio::time::sleep;
 
 use crate::view::certainty::{Certainty, Scope, certainty};
 use crate::view::index::Index;
+use crate::view::listing::Listings;
 
 /// Time between two looks at all topics. Changes in this time cost one look together.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -49,7 +50,10 @@ impl Topic {
             Self::Members => (index.members_version, false),
             Self::Everything | Self::Member(_) => (index.version, false),
             Self::Service(name) => {
-                (index.version_of(name), index.instances(name).iter().next().is_none())
+                let is_empty = |listings: Listings| listings.iter().next().is_none();
+                let is_missing =
+                    is_empty(index.instances(name)) && is_empty(index.reserve_of(name));
+                (index.version_of(name), is_missing)
             }
         };
         Stamp(2 * version + u64::from(is_missing))

@@ -214,6 +214,11 @@ impl Answer<'_> {
         if needs_cluster && certainty == Certainty::Unknown {
             return ResponseCode::ServFail;
         }
+        let can_deny = match certainty {
+            Certainty::Known | Certainty::Stale => true,
+            Certainty::Unconfirmed => self.is_listed(&subject),
+            Certainty::Partial | Certainty::Unknown => false,
+        };
         let presence = match subject {
             Subject::Apex => {
                 self.add_apex();
@@ -235,7 +240,7 @@ impl Answer<'_> {
         let exists = presence != Presence::Missing;
         // A name with healthy instances keeps its empty answer for the other family. Some
         // resolvers would fail the whole lookup otherwise.
-        if needs_cluster && certainty == Certainty::Partial && !exists {
+        if needs_cluster && !can_deny && !exists {
             return ResponseCode::ServFail;
         }
         self.reply.set_authoritative();
@@ -248,6 +253,13 @@ impl Answer<'_> {
             self.add_soa(Section::Authority);
         }
         if exists { ResponseCode::NoError } else { ResponseCode::NXDomain }
+    }
+
+    /// Returns true if an instance on a live member has this name, whatever its health is.
+    fn is_listed(&self, subject: &Subject) -> bool {
+        let Subject::Service { name, tag } = subject else { return false };
+        let instances = self.catalog.index().instances(name);
+        instances.iter().any(|it| tag.is_empty() || it.has_tag(tag))
     }
 
     fn is_for(&self, kind: RecordType) -> bool {

@@ -25,6 +25,9 @@ pub(crate) enum Certainty {
     Known,
     /// The answer may be old, and is marked as stale.
     Stale,
+    /// The same, but DNS denies only names of listed instances. An error lets a load balancer keep
+    /// its servers, and costs other clients nothing. In Consul's API, it would freeze a template.
+    Unconfirmed,
     /// It may also lack the part of an awaited member. If it has nothing that the client can use,
     /// it is an error.
     Partial,
@@ -34,7 +37,7 @@ pub(crate) enum Certainty {
 
 impl Certainty {
     pub(crate) fn is_stale(self) -> bool {
-        matches!(self, Self::Stale | Self::Partial)
+        matches!(self, Self::Stale | Self::Unconfirmed | Self::Partial)
     }
 }
 
@@ -42,13 +45,18 @@ impl Certainty {
 pub(crate) fn certainty(index: &Index, scope: Scope<'_>) -> Certainty {
     let stale_if = |is_stale| if is_stale { Certainty::Stale } else { Certainty::Known };
     match (index.knowledge, scope) {
-        (Knowledge::Awaiting, Scope::Service(_) | Scope::Address) => Certainty::Partial,
-        (Knowledge::Awaiting, Scope::Member(name)) if index.address_of(name).is_some() => {
+        (Knowledge::Unjoined | Knowledge::Awaiting, Scope::Service(_) | Scope::Address) => {
+            Certainty::Partial
+        }
+        (Knowledge::Unjoined | Knowledge::Awaiting, Scope::Member(name))
+            if index.address_of(name).is_some() =>
+        {
             Certainty::Stale
         }
         // A client drops whatever a whole list lacks.
-        (Knowledge::Fetching | Knowledge::Awaiting, _) => Certainty::Unknown,
-        (Knowledge::Isolated, _) => Certainty::Stale,
+        (Knowledge::Fetching | Knowledge::Unjoined | Knowledge::Awaiting, _) => Certainty::Unknown,
+        (Knowledge::Alone, _) => Certainty::Unconfirmed,
+        (Knowledge::Isolated | Knowledge::LongIsolated, _) => Certainty::Stale,
         (Knowledge::Complete, Scope::Address | Scope::Members) => Certainty::Known,
         (Knowledge::Complete, Scope::Service(name)) => stale_if(index.has_stale_keys(name)),
         (Knowledge::Complete, Scope::Member(name)) => {

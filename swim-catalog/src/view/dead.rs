@@ -1,4 +1,5 @@
-//! The instances on dead members. No client gets them, but they show operators what is missing.
+//! The instances on dead members. They show operators what is missing. Clients get them only from a
+//! member that has found nobody since its restart.
 //!
 //! The listings share their memory with the member's keys, and keep these after it is reaped.
 //! The cluster does not send the keys of a dead member, so after a restart they come from a file.
@@ -24,6 +25,8 @@ pub(crate) struct Dead {
     hosts: BTreeMap<String, (Arc<Host>, Snapshot)>,
     /// The keys from before the restart, by member. `list` shows those of the members in `hosts`.
     restored: BTreeMap<String, Vec<Arc<StoredKey>>>,
+    /// The instances that `list` shows of those keys, with their last known status.
+    before_death: SharedList<Listing>,
     /// `None` without a data directory.
     pub(crate) file: Option<BackgroundFile>,
 }
@@ -64,14 +67,7 @@ impl Dead {
     }
 
     fn replace(&mut self, old: Option<Listing>, new: Option<Listing>) {
-        if let Some(Ok(at)) = old.map(|old| self.list.search(|it| it.compare(&old))) {
-            self.list.remove(at);
-        }
-        if let Some(new) = new
-            && let Err(at) = self.list.search(|it| it.compare(&new))
-        {
-            self.list.insert(at, new.on_dead_member());
-        }
+        replace_in(&mut self.list, old.as_ref(), new.map(Listing::on_dead_member));
         self.file.iter().for_each(BackgroundFile::mark_outdated);
     }
 
@@ -99,11 +95,17 @@ impl Dead {
     }
 
     fn show_restored(&mut self, member: &str) {
-        self.restored_listings(member).into_iter().for_each(|it| self.replace(None, Some(it)));
+        for listing in self.restored_listings(member) {
+            replace_in(&mut self.before_death, None, Some(listing.clone()));
+            self.replace(None, Some(listing));
+        }
     }
 
     fn drop_restored(&mut self, member: &str) {
-        self.restored_listings(member).into_iter().for_each(|it| self.replace(Some(it), None));
+        for listing in self.restored_listings(member) {
+            replace_in(&mut self.before_death, Some(&listing), None);
+            self.replace(Some(listing), None);
+        }
         if self.restored.remove(member).is_some() {
             self.file.iter().for_each(BackgroundFile::mark_outdated);
         }
@@ -132,6 +134,11 @@ impl Dead {
         service.map_or_else(|| Listings::all(&self.list), |name| Listings::of(&self.list, name))
     }
 
+    /// Returns the instances of a service from before the restart, with their last known status.
+    pub(super) fn stored_before_death(&self, service: &str) -> Listings {
+        Listings::of(&self.before_death, service)
+    }
+
     /// Returns the instances of each service that is not `listed` on any other member. An isolated
     /// member goes on listing instances of dead members.
     pub(crate) fn lost(
@@ -144,5 +151,16 @@ impl Dead {
             let is_dead = |it: &Listing| dead.search(|other| other.compare(it)).is_ok();
             Listings::of(&listed, &service).iter().all(is_dead).then_some(listings)
         })
+    }
+}
+
+fn replace_in(list: &mut SharedList<Listing>, old: Option<&Listing>, new: Option<Listing>) {
+    if let Some(Ok(at)) = old.map(|old| list.search(|it| it.compare(old))) {
+        list.remove(at);
+    }
+    if let Some(new) = new
+        && let Err(at) = list.search(|it| it.compare(&new))
+    {
+        list.insert(at, new);
     }
 }

@@ -31,7 +31,10 @@ pub(crate) async fn run(
     on_restored: impl FnOnce(),
 ) {
     let keys = file.clone().read(MAX_MEBIBYTES, parse, warn).await;
-    index.send_modify(|index| index.dead.restore(keys, &node.members()));
+    index.send_modify(|index| {
+        index.dead.restore(keys, &node.members());
+        index.note_new_answers();
+    });
     file.mark_restored();
     on_restored();
     let expire = async {

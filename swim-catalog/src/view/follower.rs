@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use swim_cluster::internal::{Knowledge, KvView};
+use swim_cluster::internal::{Knowledge, KvView, Progress};
 use swim_cluster::kv::{Copies, Snapshot};
 use swim_cluster::{MemberView, Members, Node};
 use swim_kv::internal::{SharedList, pairs};
@@ -74,25 +74,27 @@ pub(crate) async fn run(
             // A member that has left lists neither itself nor its instances. Its own clients would
             // take that for their end, so they keep the last answers.
             if view.members.local().state.is_live() {
+                let members_version = index.members_version;
                 shown.update(index, &view);
-                follow_knowledge(index, &view);
+                follow_knowledge(index, &view.progress, index.members_version != members_version);
             }
             before != (index.version, index.is_synced, policy)
         });
     }
 }
 
-fn follow_knowledge(index: &mut Index, view: &KvView) {
-    index.is_synced = view.is_synced;
-    let knowledge = match view.knowledge {
+fn follow_knowledge(index: &mut Index, progress: &Progress, has_new_members: bool) {
+    index.is_synced = progress.is_synced;
+    index.error.clone_from(&progress.error);
+    let knowledge = match progress.knowledge {
         Knowledge::Complete if index.is_isolated => Knowledge::Isolated,
         knowledge => knowledge,
     };
     let before = std::mem::replace(&mut index.knowledge, knowledge);
-    if before == Knowledge::Awaiting && knowledge != before {
-        // Blocking queries must see that their answer is no longer stale.
-        index.version += 1;
-        index.note_new_choices();
+    // Blocking queries must see another mark, choice or reserve. None has an answer from the fetch.
+    let has_new_row = knowledge != before && before != Knowledge::Fetching;
+    if has_new_row || knowledge == Knowledge::Alone && has_new_members {
+        index.note_new_answers();
     }
 }
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use swim_cluster::internal::Knowledge;
@@ -40,6 +41,8 @@ pub(crate) struct Index {
     pub(crate) metadata_version: u64,
     /// That of the node, except that an isolation lasts as long as `is_isolated`.
     pub(crate) knowledge: Knowledge,
+    /// The error for clients, while that knowledge is partial.
+    pub(crate) error: Option<Arc<str>>,
     /// Whether this member has fetched the services of the members that it reaches.
     pub(crate) is_synced: bool,
     /// Whether this member is isolated, and keeps the instances from before.
@@ -87,6 +90,7 @@ impl Index {
             members_version: version,
             metadata_version: version,
             knowledge: Knowledge::Fetching,
+            error: Some("this agent has not fetched the services of the cluster yet".into()),
             is_synced: false,
             is_isolated: false,
             stale_members: BTreeSet::new(),
@@ -153,11 +157,23 @@ impl Index {
 
     /// Returns what the choice for a client needs, by the name of the service in lower case.
     pub(crate) fn candidates(&self, service: &str) -> Candidates {
-        let (listed, reserve) = (self.instances(service), Listings::of(&self.reserve, service));
+        let (listed, reserve) = (self.instances(service), self.reserve_of(service));
         // An isolated member is itself the likely cause of any trouble.
         let avoid_hosts = self.policy.avoid_hosts && !self.is_isolated;
         let policy = Policy { avoid_hosts, ..self.policy };
-        Candidates { listed, reserve, members: self.members.clone(), policy }
+        let prefers_own = self.is_isolated
+            && matches!(self.knowledge, Knowledge::Alone | Knowledge::LongIsolated);
+        Candidates { listed, reserve, members: self.members.clone(), policy, prefers_own }
+    }
+
+    /// Returns the instances on dead members that clients get if no other one is healthy.
+    pub(crate) fn reserve_of(&self, service: &str) -> Listings {
+        let set_aside = Listings::of(&self.reserve, service);
+        if self.knowledge == Knowledge::Alone && set_aside.iter().next().is_none() {
+            self.dead.stored_before_death(service)
+        } else {
+            set_aside
+        }
     }
 
     /// Raises the version of a listed service, because the choice among its instances may differ.
@@ -169,6 +185,13 @@ impl Index {
     /// Does so for all services.
     pub(crate) fn note_new_choices(&mut self) {
         self.all().by_service().for_each(|(service, _)| self.note_new_choice(&service));
+    }
+
+    /// Does so also for the services that are not listed, because those may be in reserve.
+    pub(crate) fn note_new_answers(&mut self) {
+        self.version += 1;
+        self.removal_version = self.version;
+        self.note_new_choices();
     }
 
     /// Keeps in reserve the instances on dead hosts whose service has a healthy instance on another

@@ -1,8 +1,8 @@
 //! Decides which instances of a service a client of DNS or of Consul's API gets.
 //!
-//! The steps are the client's selection, then the zone, then avoided hosts. No step after the first
-//! one leaves a client without an instance. If a further input of the choice changes, the follower
-//! must raise the version of the service, or blocking queries miss the change.
+//! The steps are the client's selection, the own host after a long isolation, the zone, and avoided
+//! hosts. No step after the first one leaves a client without an instance. If a further input of the
+//! choice changes, the follower must raise the version of the service, or blocking queries miss it.
 
 use std::collections::HashSet;
 use std::net::IpAddr;
@@ -108,6 +108,8 @@ pub(crate) struct Candidates {
     pub(crate) reserve: Listings,
     pub(crate) members: Members,
     pub(crate) policy: Policy,
+    /// Whether the other hosts have been out of reach for so long that they are a last resort.
+    pub(crate) prefers_own: bool,
 }
 
 impl Candidates {
@@ -157,6 +159,10 @@ impl Candidates {
             found.extend(self.reserve.iter().filter(selects));
         }
         if selection.only_healthy {
+            let is_own = |it: &&Listing| it.member() == self.members.views().local().name();
+            if self.prefers_own && found.iter().any(is_own) {
+                found.retain(is_own);
+            }
             self.prefer_zone(&mut found);
             if self.policy.avoid_hosts && self.members.has_impairments() {
                 if selection.family.is_some() {

@@ -25,11 +25,11 @@ fn ask(catalog: &Catalog, name: &str) -> Message {
     Message::from_vec(&answer).unwrap()
 }
 
-fn count_records(catalog: &Catalog, name: &str) -> usize {
+pub(crate) fn count_records(catalog: &Catalog, name: &str) -> usize {
     ask(catalog, name).answers.len()
 }
 
-fn code(catalog: &Catalog, name: &str) -> ResponseCode {
+pub(crate) fn code(catalog: &Catalog, name: &str) -> ResponseCode {
     ask(catalog, name).metadata.response_code
 }
 
@@ -183,11 +183,13 @@ async fn cut_off_seed_stops_waiting_in_the_end() {
     let (network, folder) = (Network::new(), directory("restart-last"));
     let (_, [seed, _other]) = restart_cut_off(&network, &folder, false).await;
     seed.set_maintenance("db", true).await.unwrap();
-    sleep(280 * SECOND).await;
+    sleep(105 * SECOND).await;
     let codes = || ["db.service.swim.", "web.service.swim."].map(|name| code(&seed, name));
     assert_eq!(codes(), [ServFail; 2]);
-    sleep(20 * SECOND).await;
-    assert_eq!(codes(), [NXDomain; 2]);
+    assert_eq!(consul_status(&seed, "/v1/catalog/services").await, 503);
+    sleep(10 * SECOND).await;
+    assert_eq!(codes(), [NXDomain, ServFail]);
+    assert_eq!(consul_status(&seed, "/v1/catalog/services").await, 200);
 }
 
 #[tokio::test]
@@ -334,7 +336,7 @@ async fn last_survivor_needs_no_seed() {
     let survivor = restart_with(&network, 3, &folder, "web").await;
     let codes = || ["web.service.swim.", "db.service.swim."].map(|name| code(&survivor, name));
     for (seconds, expected) in
-        [(9, [ServFail; 2]), (3, [NoError, ServFail]), (290, [NoError, NXDomain])]
+        [(9, [ServFail; 2]), (3, [NoError, ServFail]), (900, [NoError, ServFail])]
     {
         sleep(seconds * SECOND).await;
         assert_eq!(codes(), expected);

@@ -22,6 +22,7 @@ mod replication;
 mod reports;
 mod restored_health;
 mod security;
+mod shrinking;
 mod stale;
 mod storage;
 mod support;

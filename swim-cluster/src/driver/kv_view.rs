@@ -8,7 +8,7 @@ use swim_kv::Copies;
 use swim_node::{Members, NodeCore};
 use tokio::sync::watch;
 
-use crate::driver::knowledge::{Knowledge, Startup};
+use crate::driver::knowledge::{Progress, Tracker};
 use crate::events::EventItem;
 use crate::events::ring_buffer::EventLog;
 
@@ -20,9 +20,7 @@ pub struct KvView {
     /// Their keys.
     pub copies: Copies,
     /// Whether these two lack anything that exists.
-    pub knowledge: Knowledge,
-    /// Whether the node has fetched the keys of the members that it reaches. Stays true.
-    pub is_synced: bool,
+    pub progress: Progress,
     /// Rises with each new snapshot of the members.
     pub members_version: u64,
     /// The number of events so far.
@@ -56,9 +54,9 @@ impl KvView {
 /// The sending end of the [`KvView`].
 pub(super) struct KvViewSender {
     pub(super) view: watch::Sender<KvView>,
-    pub(super) startup: Startup,
-    /// The fields of the view that are read without its lock.
-    progress: (Knowledge, bool),
+    tracker: Tracker,
+    /// That of the view, to read it without the lock.
+    progress: Progress,
     copies: watch::Receiver<Copies>,
     /// Whether the node has started with the extension that sends the copies.
     had_replicator: bool,
@@ -71,18 +69,25 @@ impl KvViewSender {
         mut copies: watch::Receiver<Copies>,
         log: EventLog,
     ) -> Self {
+        let tracker = Tracker::new(core, now);
         let view = KvView {
             members: core.members().clone(),
             copies: copies.borrow_and_update().clone(),
-            knowledge: Knowledge::Fetching,
-            is_synced: false,
+            progress: tracker.progress.clone(),
             members_version: 0,
             position: 0,
             log,
         };
-        let progress = (view.knowledge, view.is_synced);
-        let (view, startup) = (watch::Sender::new(view), Startup::new(core, now));
-        Self { view, startup, progress, had_replicator: copies.has_changed().is_ok(), copies }
+        let (progress, view) = (view.progress.clone(), watch::Sender::new(view));
+        Self { view, tracker, progress, had_replicator: copies.has_changed().is_ok(), copies }
+    }
+
+    /// Follows the node after an input. One without keys and values never learns those of others.
+    #[inline]
+    pub(super) fn follow(&mut self, core: &mut NodeCore, now: fn() -> Instant) {
+        if self.had_replicator {
+            self.tracker.follow(core, now);
+        }
     }
 
     /// Returns true if the core has dropped the extension after a panic. That may have come from
@@ -93,15 +98,15 @@ impl KvViewSender {
 
     /// Publishes a new view if any part has changed. O(1).
     pub(super) fn publish(&mut self, core: &NodeCore, has_new_members: bool) {
-        let progress = (self.startup.knowledge(core), self.startup.is_synced);
-        let has_advanced = std::mem::replace(&mut self.progress, progress) != progress;
+        let has_advanced = self.progress != self.tracker.progress;
         if has_new_members || has_advanced || self.copies.has_changed().unwrap_or(false) {
             self.view.send_modify(|view| {
                 if has_new_members {
                     view.members = core.members().clone();
                     view.members_version += 1;
                 }
-                (view.knowledge, view.is_synced) = progress;
+                self.progress = self.tracker.progress.clone();
+                view.progress = self.progress.clone();
                 view.copies = self.copies.borrow_and_update().clone();
                 view.position = view.log.before_end(0);
             });

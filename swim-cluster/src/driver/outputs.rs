@@ -15,7 +15,7 @@ impl Driver {
     pub(super) fn pass_on_outputs(&mut self) {
         // This is an input of the core, so it comes before the outputs.
         #[cfg(feature = "kv")]
-        self.publisher.kv.startup.follow(&mut self.core, now);
+        self.publisher.kv.follow(&mut self.core, now);
         loop {
             self.send_packets();
             // The handling of a query can cause further packets.

@@ -8,7 +8,10 @@ pub mod run;
 pub use crate::diagnostics::shortage::ShortageLog;
 pub use crate::discovery::host::host_name;
 #[cfg(feature = "kv")]
-pub use crate::driver::{knowledge::Knowledge, kv_view::KvView};
+pub use crate::driver::{
+    knowledge::{Knowledge, Progress},
+    kv_view::KvView,
+};
 #[cfg(feature = "seal")]
 pub use crate::keys::local_keys::ReadKeys;
 pub use crate::state::background_file::{BackgroundFile, Contents};

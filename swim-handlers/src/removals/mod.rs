@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use swim_cluster::Node;
-use swim_cluster::internal::{BackgroundFile, Contents, Knowledge};
+use swim_cluster::internal::{BackgroundFile, Contents};
 use swim_cluster::kv::Copies;
 
 use self::item::{Item, Name};
@@ -105,7 +105,7 @@ impl KnownItems {
         let (view, mut removals) = (node.kv().views().borrow().clone(), Vec::new());
         let (members, copies) = (view.members, view.copies);
         if let Some(former) = &mut self.former
-            && view.knowledge == Knowledge::Complete
+            && view.progress.is_settled
         {
             former.retain(|name| {
                 let removed = self.items.get(name).filter(|it| it.is_removed(&members, &copies));

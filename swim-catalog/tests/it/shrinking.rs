@@ -1,0 +1,193 @@
+//! Clients keep their answers when hosts do not come back. Virtual time.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use axum::body::{Body, to_bytes};
+use axum::http::Request;
+use hickory_proto::op::ResponseCode::{NXDomain, NoError, ServFail};
+use swim_catalog::{Catalog, Service, consul};
+use swim_cluster::swim_transport::Network;
+use swim_cluster::{Node, Options};
+use tokio::time::{sleep, timeout};
+use tower_service::Service as _;
+
+use crate::doubt::{code, count_records};
+use crate::storage::directory;
+use crate::support::{SECOND, address, until};
+
+const LIST: &str = "/v1/catalog/services";
+
+/// Hosts with data directories, of which the first is the seed.
+struct Hosts {
+    network: Network,
+    folder: PathBuf,
+    pause: Duration,
+    starts: u32,
+}
+
+/// A member with the service `web`, and one that has the member's name.
+struct Host {
+    node: Node,
+    catalog: Catalog,
+}
+
+impl Hosts {
+    async fn cluster<const N: usize>(test: &str, pause: Duration) -> (Self, [Host; N]) {
+        let mut hosts = Self { network: Network::new(), folder: directory(test), pause, starts: 0 };
+        let mut running = Vec::new();
+        for number in 1..=N as u8 {
+            running.push(hosts.start(number).await);
+        }
+        sleep(pause + 10 * SECOND).await;
+        (hosts, running.try_into().ok().unwrap())
+    }
+
+    async fn start(&mut self, number: u8) -> Host {
+        self.starts += 1;
+        let name = format!("n{number}");
+        let folder = self.folder.join(&name);
+        let builder = Node::builder().name(&name).data_dir(&folder).join([address(1).to_string()]);
+        let options =
+            Options { boot_epoch: 100 * self.starts, seed: Some(1), ..Options::default() };
+        let builder = builder.options(options).tolerate_pause(self.pause);
+        let builder = builder.transport(self.network.bind(address(number)).unwrap());
+        let node = builder.spawn().await.unwrap();
+        let catalog = Catalog::start(&node, Some(&folder)).await;
+        catalog.configure(vec![Service::new("web", 80), Service::new(name, 81)]).await.unwrap();
+        Host { node, catalog }
+    }
+}
+
+impl Host {
+    async fn stop(self) {
+        self.node.stop_for_restart().await.unwrap();
+    }
+
+    /// Returns the status, the text and the index of an answer of Consul's API.
+    async fn get(&self, path: &str) -> (u16, String, String) {
+        let request = Request::get(path).body(Body::empty()).unwrap();
+        let answer = consul::router(self.catalog.clone()).call(request).await.unwrap();
+        let (head, body) = answer.into_parts();
+        let text = String::from_utf8(to_bytes(body, usize::MAX).await.unwrap().into()).unwrap();
+        let index = head.headers.get("x-consul-index").map_or("", |it| it.to_str().unwrap());
+        (head.status.as_u16(), text, index.to_owned())
+    }
+
+    async fn seconds_until_lists(&self) -> u32 {
+        for seconds in 0..1_000 {
+            if self.get(LIST).await.0 == 200 {
+                return seconds;
+            }
+            sleep(SECOND).await;
+        }
+        panic!("no list: {}", self.get(LIST).await.1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn returning_host_answers_as_its_peer() {
+    let (mut hosts, [_seed, parked, lost]) = Hosts::cluster("as-peer", 120 * SECOND).await;
+    parked.node.leave().await.unwrap();
+    lost.stop().await;
+    sleep(200 * SECOND).await;
+    let returned = hosts.start(2).await;
+    assert!(returned.seconds_until_lists().await <= 2);
+    assert_eq!(code(&returned.catalog, "n3.service.swim."), NXDomain);
+    assert!(!returned.catalog.summary().stale);
+    assert!(returned.node.members().awaits_members(), "handlers keep their wait");
+}
+
+#[tokio::test(start_paused = true)]
+async fn peer_that_has_just_joined_confirms_nothing() {
+    let (mut hosts, [seed, late]) = Hosts::cluster("new-peer", 30 * SECOND).await;
+    tokio::join!(seed.stop(), late.stop());
+    let newcomer = hosts.start(3).await;
+    sleep(60 * SECOND).await;
+    let seed = hosts.start(1).await;
+    newcomer.node.joined().await.unwrap();
+    sleep(25 * SECOND).await;
+    assert_eq!(code(&seed.catalog, "n2.service.swim."), ServFail);
+    let (_, error, _) = seed.get(LIST).await;
+    assert!(error.contains("could lack: n2;") && error.contains("swim force-leave"), "{error}");
+    assert!(seed.seconds_until_lists().await <= 7);
+}
+
+#[tokio::test(start_paused = true)]
+async fn host_without_its_seed_serves_itself() {
+    let (mut hosts, [seed, last]) = Hosts::cluster("no-seed", 5 * SECOND).await;
+    seed.node.leave().await.unwrap();
+    last.stop().await;
+    let last = hosts.start(2).await;
+    for seconds in [12, 900] {
+        sleep(seconds * SECOND).await;
+        let codes = ["web.service.swim.", "n1.service.swim."].map(|it| code(&last.catalog, it));
+        assert_eq!(codes, [NoError, ServFail]);
+    }
+    let (_, error, _) = last.get(LIST).await;
+    assert!(error.contains(&address(1).to_string()) && error.contains("remove join"), "{error}");
+    last.node.set_seeds(Vec::<String>::new()).await.unwrap();
+    assert!(last.seconds_until_lists().await <= 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn lone_seed_waits_for_a_reboot() {
+    for (pause, expected) in [(5, 120..=122), (200, 200..=202)] {
+        let test = format!("lone-{pause}");
+        let (mut hosts, [seed, other]) = Hosts::cluster(&test, pause * SECOND).await;
+        tokio::join!(seed.stop(), other.stop());
+        let seconds = hosts.start(1).await.seconds_until_lists().await;
+        assert!(expected.contains(&seconds), "{seconds} s with a pause of {pause} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn survivor_knows_as_much_as_before() {
+    let (mut hosts, [seed, second, third]) = Hosts::cluster("survivor", 5 * SECOND).await;
+    tokio::join!(second.stop(), third.stop());
+    sleep(60 * SECOND).await;
+    seed.stop().await;
+    let seed = hosts.start(1).await;
+    assert!((10..=12).contains(&seed.seconds_until_lists().await));
+    assert!(seed.catalog.summary().stale);
+    let names = ["web.service.swim.", "n2.service.swim."];
+    assert_eq!(names.map(|name| count_records(&seed.catalog, name)), [1, 1]);
+    for unknown in ["other.service.swim.", "v2.web.service.swim."] {
+        assert_eq!(code(&seed.catalog, unknown), ServFail, "{unknown}");
+    }
+    assert_eq!(seed.get("/v1/health/service/other").await.1.trim(), "[]");
+
+    let (_, stored, index) = seed.get("/v1/health/service/n2?passing").await;
+    assert!(stored.contains(&address(2).ip().to_string()), "{stored}");
+    let blocking = format!("/v1/health/service/n2?passing&index={index}");
+    let (answer, removal) =
+        tokio::join!(timeout(SECOND, seed.get(&blocking)), seed.node.force_leave("n2", false));
+    removal.unwrap();
+    assert_eq!(answer.unwrap().1.trim(), "[]");
+}
+
+#[tokio::test(start_paused = true)]
+async fn long_isolation_prefers_own_instances() {
+    for (pause, wait) in [(5, 60), (90, 90)] {
+        let test = format!("long-isolation-{pause}");
+        let (hosts, [last, _others @ ..]) = Hosts::cluster::<4>(&test, pause * SECOND).await;
+        (2..=4).for_each(|other| hosts.network.cut(address(1), address(other)));
+        until(|| last.node.members().is_isolated()).await;
+        let names = ["web.service.swim.", "n2.service.swim."];
+        let counts = || names.map(|name| count_records(&last.catalog, name));
+        sleep((wait - 1) * SECOND).await;
+        assert_eq!(counts(), [4, 1]);
+        assert!(until(|| counts() == [1, 1]).await < 5 * SECOND);
+        for (query, instances) in [
+            ("", 4),
+            ("passing", 1),
+            ("passing&filter=Service.Port==80", 1),
+            ("passing&filter=Node.Node!=n1", 3),
+        ] {
+            let (_, text, _) = last.get(&format!("/v1/health/service/web?{query}")).await;
+            assert_eq!(text.matches("serfHealth").count(), instances, "{query}");
+        }
+        hosts.network.heal_all();
+        until(|| counts() == [4, 1]).await;
+    }
+}

@@ -1,0 +1,74 @@
+//! The wait for the keys of the live members, which follows a wait for the members themselves.
+
+use std::time::{Duration, Instant};
+
+use swim_core::MemberState;
+use swim_kv::Copies;
+use swim_node::{MemberView, Members};
+
+/// Time after which a node goes on with the keys that it has. The members that had the others may
+/// be gone for good.
+const MAX_FETCH_TIME: Duration = Duration::from_secs(300);
+/// Time in which a member that has just started publishes its keys. One without keys publishes nothing.
+const PUBLISH_TIME: Duration = Duration::from_secs(2);
+/// Members that have started at most so many seconds before this node have restarted with it.
+const JOINT_START: u64 = 10;
+/// Pause between two searches for members without keys, which are O(n).
+const SEARCH_PAUSE: Duration = Duration::from_millis(250);
+
+/// The keys that a node has at one moment.
+pub(super) struct Keys<'a> {
+    pub(super) members: &'a Members,
+    pub(super) copies: Copies,
+    pub(super) is_synced: bool,
+    /// Whether the node has waited for members, which may then have come after its fetch.
+    pub(super) has_waited: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct KeyWait {
+    /// In a large cluster, some member is always new or suspected. So the search for those ends.
+    search_time: Duration,
+    /// Since when the node awaits no member.
+    began: Option<Instant>,
+    next_search: Option<Instant>,
+    pub(super) is_over: bool,
+}
+
+impl KeyWait {
+    pub(super) fn new(has_restarted: bool, tolerated_pause: Duration) -> Self {
+        let search_time =
+            if has_restarted { tolerated_pause + PUBLISH_TIME } else { Duration::ZERO };
+        Self { search_time, began: None, next_search: None, is_over: false }
+    }
+
+    pub(super) fn follow(&mut self, awaits_members: bool, keys: &Keys<'_>, now: Instant) {
+        if self.is_over || awaits_members {
+            self.began = None;
+            return;
+        }
+        let lasted = now - *self.began.get_or_insert(now);
+        let is_fetching = !keys.is_synced && lasted < MAX_FETCH_TIME;
+        if !is_fetching && self.next_search.is_none_or(|due| due <= now) {
+            self.is_over = lasted >= self.search_time || !keys.are_more_expected();
+            self.next_search = Some(now + SEARCH_PAUSE);
+        }
+    }
+}
+
+impl Keys<'_> {
+    /// Returns true if a live member may have keys, although no peer has sent any. That happens
+    /// when several members restart: peers lose their copies, and owners their keys.
+    fn are_more_expected(&self) -> bool {
+        let own = self.members.views().local();
+        let others = || self.members.views().live().filter(|it| it.name() != own.name());
+        let start = |member: &MemberView| member.incarnation() >> u32::BITS;
+        let is_joint = |it: &MemberView| start(it) + JOINT_START >= start(own);
+        // A peer that has not restarted has sent the keys of the suspected members.
+        let has_older = others().any(|it| it.state() == MemberState::Alive && !is_joint(it));
+        let is_silent = |it: &MemberView| it.state() == MemberState::Suspect && !has_older;
+        let is_unsettled = |it: &MemberView| is_silent(it) || it.age() < PUBLISH_TIME;
+        (self.has_waited || others().any(|it| is_silent(it) || is_joint(it)))
+            && others().any(|it| self.copies.of(it.name()).is_none() && is_unsettled(it))
+    }
+}

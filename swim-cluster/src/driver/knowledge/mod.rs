@@ -1,0 +1,170 @@
+//! Decides whether a member or a key that this node lacks is gone, or only not known yet.
+//!
+//! Services, DNS and handlers have no rule of their own for that. Answers translate [`Knowledge`].
+//! Handlers wait longer than clients, because the next answer does not undo a command.
+
+mod cause;
+mod key_wait;
+mod table;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use swim_kv::Replicator;
+use swim_node::NodeCore;
+use swim_node::internal::Former;
+
+use key_wait::{KeyWait, Keys};
+pub use table::Knowledge;
+use table::{Fetched, Situation};
+
+/// Time after which the seeds and members in the text of an error are read again.
+const ERROR_LIFETIME: Duration = Duration::from_millis(500);
+
+/// How much of its cluster a node knows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Progress {
+    /// Decides the answers for clients.
+    pub knowledge: Knowledge,
+    /// The cause and the way out, while the knowledge [is partial](Knowledge::is_partial).
+    pub error: Option<Arc<str>>,
+    /// Whether the node has fetched the keys of the members that it reaches, or has given up on
+    /// that. Stays true.
+    pub is_synced: bool,
+    /// Whether handlers may get the removal of anything that the node lacks.
+    pub is_settled: bool,
+}
+
+/// Keeps the [`Progress`] of a node up to date.
+#[derive(Debug)]
+pub(super) struct Tracker {
+    pub(super) progress: Progress,
+    /// The start of the node, if it had other members before.
+    restarted: Option<Instant>,
+    isolated: Option<Instant>,
+    /// When the error was written.
+    explained: Instant,
+    for_clients: KeyWait,
+    for_handlers: KeyWait,
+}
+
+impl Tracker {
+    pub(super) fn new(core: &NodeCore, now: Instant) -> Self {
+        let restarted = (core.former() != Former::Nobody).then_some(now);
+        let wait = KeyWait::new(restarted.is_some(), core.protocol().tolerated_pause());
+        let knowledge = Knowledge::Fetching;
+        let error = Some(cause::error(knowledge, &core.status(now)).into());
+        Self {
+            progress: Progress { knowledge, error, is_synced: false, is_settled: false },
+            restarted,
+            isolated: None,
+            explained: now,
+            for_clients: wait.clone(),
+            for_handlers: wait,
+        }
+    }
+
+    /// Follows the node after an input. It has no timer, because each protocol period is an input.
+    #[inline]
+    pub(super) fn follow(&mut self, core: &mut NodeCore, now: fn() -> Instant) {
+        let is_done = self.progress.knowledge == Knowledge::Complete && self.progress.is_settled;
+        if !is_done || core.members().is_isolated() {
+            self.advance(core, now());
+        }
+    }
+
+    fn advance(&mut self, core: &mut NodeCore, now: Instant) {
+        // A node that has left is not ready, but knows as much as before.
+        if !core.members().views().local().state().is_live() {
+            return;
+        }
+        let has_joined = core.is_ready();
+        let fetched = if has_joined { self.follow_keys(core, now) } else { Fetched::Nothing };
+        self.isolated = core.members().is_isolated().then(|| self.isolated.unwrap_or(now));
+        let situation = Situation {
+            since_restart: self.restarted.map(|start| now - start),
+            isolation: self.isolated.map(|start| now - start),
+            tolerated_pause: core.protocol().tolerated_pause(),
+            has_joined,
+            has_peers: core.members().live_count() > 1,
+            former: core.former(),
+            fetched,
+        };
+        let (before, row) = (self.progress.knowledge, situation.row(self.progress.knowledge));
+        let progress = &mut self.progress;
+        progress.knowledge = row;
+        progress.is_synced |= fetched >= Fetched::AllPeers || !row.is_partial();
+        progress.is_settled = self.for_handlers.is_over && self.isolated.is_none();
+        if row != before || now >= self.explained + ERROR_LIFETIME {
+            progress.error = row.is_partial().then(|| cause::error(row, &core.status(now)).into());
+            self.explained = now;
+        }
+        if row != before {
+            cause::log_change(before, row);
+        }
+    }
+
+    /// Advances both waits. Returns the keys that clients can get.
+    fn follow_keys(&mut self, core: &mut NodeCore, now: Instant) -> Fetched {
+        let fetch = core.with_extension(now, |kv: &mut Replicator, _| {
+            (kv.is_synced(), kv.has_fetched_from_peer(), kv.copies().clone())
+        });
+        let Some((is_synced, has_one_peer, copies)) = fetch else { return Fetched::Nothing };
+        let (members, has_waited) =
+            (core.members(), self.progress.knowledge != Knowledge::Fetching);
+        let keys = Keys { members, copies, is_synced, has_waited };
+        let lacks_members = match core.former() {
+            Former::Late(_) => true,
+            // A node that was cut off before its restart has given up the others in error.
+            Former::Absent => self.restarted.is_some() && members.live_count() <= 1,
+            Former::Gone | Former::Nobody => false,
+        };
+        self.for_clients.follow(lacks_members, &keys, now);
+        self.for_handlers.follow(members.awaits_members(), &keys, now);
+        if self.for_clients.is_over {
+            Fetched::Everything
+        } else if is_synced {
+            Fetched::AllPeers
+        } else if has_one_peer {
+            Fetched::OnePeer
+        } else {
+            Fetched::Nothing
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use swim_transport::Network;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::Node;
+
+    #[tokio::test(start_paused = true)]
+    async fn handlers_await_the_keys_of_a_returning_member() {
+        let folder = std::env::temp_dir().join(format!("swim-settled-{}", std::process::id()));
+        let (network, second) = (Network::new(), Duration::from_secs(1));
+        let [one, two] = [1, 2].map(|number| SocketAddr::from(([10, 0, 0, number], 7946)));
+        let builder = |name, at| Node::builder().name(name).transport(network.bind(at).unwrap());
+        let seed = builder("seed", one).data_dir(&folder).spawn().await.unwrap();
+        let other = builder("other", two).join([one.to_string()]).spawn().await.unwrap();
+        other.kv().set("key", "value").await.unwrap();
+        sleep(second).await;
+        seed.stop_for_restart().await.unwrap();
+        network.cut(one, two);
+
+        let seed = builder("seed", one).data_dir(&folder).spawn().await.unwrap();
+        let mut views = seed.kv().views();
+        views.wait_for(|it| it.progress.knowledge == Knowledge::Alone).await.unwrap();
+        network.heal_all();
+        // The member is then known well before its keys.
+        network.set_delay(two, second / 3);
+        let view = views.wait_for(|it| it.progress.is_settled).await.unwrap().clone();
+        assert!(view.copies.of("other").is_some_and(|keys| keys.get("key").is_some()));
+        seed.leave().await.unwrap();
+        std::fs::remove_dir_all(folder).unwrap();
+    }
+}
