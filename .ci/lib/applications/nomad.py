@@ -99,3 +99,25 @@ def try_nomad(site: Site) -> None:
     ask("job/web", "DELETE")
     wait("the job is deregistered", lambda: "web" not in site.get("catalog/services"))
     stop(process)
+
+
+def try_survivor(site: Site) -> None:
+    """The survivor of two hosts restarts, and a running template follows a later change."""
+    process = start(site, TOKEN)
+    deploy(site, 0)
+    task = "{Address}:{Port}".format(**site.passing("web")[0])
+    other = site.lab.agent("other", "--cluster=dc1", f"--join={site.agent.gossip}")
+    other.start(until="ready").end()
+    wait("the other host is dead", lambda: site.agent.states().get("other") == "dead")
+    site.expect_no_refusal()
+
+    site.agent.end(signal.SIGTERM)
+    site.agent.start(until="ready")
+    site.agent.swim("service", "add", "later", "--port", "1")
+    wait("the template follows", lambda: "later" in http_client.request(task, "/catalog").text)
+    # The agent has refused lists while it looked for the other host.
+    site.requests[:] = [it for it in site.requests if it.status != 503]
+
+    ask("job/web", "DELETE")
+    wait("the job is deregistered", lambda: "web" not in site.get("catalog/services"))
+    process.end(signal.SIGINT)

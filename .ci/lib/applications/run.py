@@ -8,7 +8,7 @@ import sys
 
 from lab import Lab, sandbox
 from lib.applications.ansible import try_ansible
-from lib.applications.nomad import try_nomad
+from lib.applications.nomad import try_nomad, try_survivor
 from lib.applications.renewal import try_renewal
 from lib.applications.site import Site
 from lib.applications.vault import try_vault
@@ -18,6 +18,7 @@ APPLICATIONS = {
     "vault": try_vault,
     "renewal": try_renewal,
     "nomad": try_nomad,
+    "survivor": try_survivor,
 }
 
 
