@@ -1,7 +1,6 @@
 //! `GET /metrics`: counters and gauges, in the text format of Prometheus or OpenMetrics.
 //!
-//! The names are a fixed set (`docs/reference/metrics.md`), and no label has a value that a peer or
-//! a user can choose.
+//! The names are a fixed set, and no label has a value that a peer or a user can choose.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

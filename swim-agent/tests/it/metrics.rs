@@ -50,12 +50,11 @@ fn of(scrape: &Scrape, name: &str, label: Option<(&str, &str)>) -> f64 {
     value(found.unwrap_or_else(|| panic!("no {name} {label:?}")))
 }
 
-/// Returns the type of each documented metric by name.
-fn documented(page: &str) -> BTreeMap<String, String> {
-    let rows = page.lines().filter_map(|line| {
-        let (name, rest) = line.strip_prefix("| `swim_")?.split_once('`')?;
-        let kind = rest.trim_start_matches([' ', '|']).split(' ').next()?;
-        Some((format!("swim_{name}"), kind.to_owned()))
+/// Returns the type of each metric by name. Dashboards rely on both, so the list only grows.
+fn listed() -> BTreeMap<String, String> {
+    let rows = include_str!("metrics.txt").lines().map(|line| {
+        let (name, kind) = line.split_once(' ').expect("a name and a type");
+        (name.to_owned(), kind.to_owned())
     });
     rows.collect()
 }
@@ -99,21 +98,18 @@ fn renamed_metrics_have_both_names() {
 }
 
 #[test]
-fn metrics_match_the_documentation() {
-    let (Some(page), Some(upgrading)) = (manual("reference/metrics.md"), manual("upgrading.md"))
-    else {
-        return;
-    };
+fn metrics_keep_their_names_and_types() {
+    let Some(upgrading) = manual("upgrading.md") else { return };
     // With certificates, there is one metric more.
     let agent = Authority::new("metrics").start("a", &[]);
     let (text, scrape) = scrape(&agent);
     let names: BTreeSet<_> =
         scrape.samples.iter().map(|sample| new_name(&upgrading, &sample.metric)).collect();
-    let documented = documented(&page);
-    let promised: BTreeSet<_> = documented.keys().cloned().collect();
-    assert_eq!(names, promised, "docs/reference/metrics.md has the list");
+    let listed = listed();
+    let promised: BTreeSet<_> = listed.keys().cloned().collect();
+    assert_eq!(names, promised, "tests/it/metrics.txt has the list");
     assert!(text.ends_with("# EOF\n"), "the end marker shows that the answer is complete");
-    for (name, kind) in documented {
+    for (name, kind) in listed {
         // The name of an OpenMetrics family lacks the suffix that marks the type of its samples.
         let family = name.trim_end_matches("_total").trim_end_matches("_info");
         assert_eq!(kind == "counter", name.ends_with("_total"), "{name} is a {kind}");
