@@ -105,7 +105,7 @@ def foca() -> Entries:
     idle = both(sim("steady --nodes 100 --length 900s --against foca-5s"), "sent")
     yield Passage("two datagrams a second, which are", idle[:1])
     yield Passage("and foca sends", idle[1:])
-    yield Passage("ours does not grow with the cluster |", idle, "README.md")
+    yield Passage("swim's does not grow with the cluster |", idle, "README.md")
 
 
 def leader() -> Entries:
