@@ -199,10 +199,30 @@ impl Rejoin {
     fn choose_scope(&self, env: &Env, is_seed: bool) -> Scope {
         let own = env.protocol.local_record().incarnation;
         let live = env.protocol.records().filter(|it| it.state.is_live());
-        let older = live.filter(|it| it.incarnation >> u32::BITS < own >> u32::BITS);
-        let Some(oldest) = older.min_by_key(|it| it.incarnation) else { return Scope::Everybody };
-        let is_remembered = self.members.iter().any(|it| it.name == oldest.id.as_str());
-        if is_seed || is_remembered { Scope::Expected } else { Scope::Nobody }
+        let older =
+            Vec::from_iter(live.filter(|it| it.incarnation >> u32::BITS < own >> u32::BITS));
+        let Some(oldest) = older.iter().min_by_key(|it| it.incarnation) else {
+            return Scope::Everybody;
+        };
+        let is_oldest =
+            |it: &RememberedMember| it.name == oldest.id.as_str() || it.address == oldest.address;
+        // A single new seed may replace one that has gone. The others do not know its address yet.
+        let has_gone = |it: &RememberedMember| {
+            env.unlisted.absence(&it.name).is_some_and(|absence| absence != Absence::Awaited)
+        };
+        let is_replacement = older.len() == 1 && self.members.iter().any(has_gone);
+        if is_seed || is_replacement || self.members.iter().any(is_oldest) {
+            return Scope::Expected;
+        }
+        if env.unlisted.has_awaited() {
+            log!(
+                WARN,
+                "the seeds lead to a cluster that this agent does not remember, so it contacts no \
+                 former members; if they belong to it, run swim join with the address of one: {}",
+                env.unlisted.awaited()
+            );
+        }
+        Scope::Nobody
     }
 
     /// Chooses the next remembered members, if an attempt is due, and returns whether it was.

@@ -230,3 +230,16 @@ async fn restarts_keep_a_moved_host_apart() {
         assert_eq!([&first, &other_seed].map(|it| it.members().live_count()), [2, 2], "{test}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn restart_connects_a_replaced_seed() {
+    let (mut hosts, [seed, second, third]) = Hosts::cluster("new-seed").await;
+    stop([seed]).await;
+    sleep(2 * PAUSE).await;
+    let _new_seed = hosts.start_with_seed(4, 4).await;
+    second.leave().await.unwrap();
+    sleep(PAUSE).await;
+    let _second = hosts.start_with_seed(2, 4).await;
+    sleep(5 * SECOND).await;
+    assert_eq!(third.members().live_count(), 3);
+}
