@@ -58,10 +58,10 @@ fn is_news(own: Absence, reported: Absence) -> bool {
     match reported {
         Absence::Removed => own.is_expected(),
         // The member may have come back and failed since that peer has seen it.
-        Absence::Left => matches!(own, Absence::Awaited | Absence::Missing),
+        Absence::Left | Absence::Expired => matches!(own, Absence::Awaited | Absence::Missing),
         // This node first has to try the member itself.
         Absence::Failed => own == Absence::Missing,
-        Absence::Awaited | Absence::Missing | Absence::Expired => false,
+        Absence::Awaited | Absence::Missing => false,
     }
 }
 
@@ -84,7 +84,7 @@ fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
         Absence::Failed => item(Absence::Failed, entry.since),
         Absence::Removed if is_current => item(Absence::Removed, entry.since),
         // The cluster no longer lists an expired member, and neither must the asker.
-        Absence::Left | Absence::Expired if is_current => item(Absence::Left, entry.since),
+        Absence::Left | Absence::Expired if is_current => item(entry.absence, entry.since),
         _ => None,
     }
 }
@@ -170,8 +170,15 @@ impl Inquiry {
         }
         let mut frame = vec![ANSWER];
         for asked in items(question) {
-            if let Some(item) = report(cx, asked).filter(|it| is_news(asked.absence, it.absence)) {
-                push_item(&mut frame, item);
+            match report(cx, asked).filter(|it| is_news(asked.absence, it.absence)) {
+                // It travels as an old failure, so that it still guards a change of keys. The leave
+                // is for an asker that ignores this failure.
+                Some(item) if item.absence == Absence::Expired => {
+                    push_item(&mut frame, Item { absence: Absence::Failed, ..item });
+                    push_item(&mut frame, Item { absence: Absence::Left, ..item });
+                }
+                Some(item) => push_item(&mut frame, item),
+                None => {}
             }
         }
         if frame.len() > 1 {
@@ -181,7 +188,10 @@ impl Inquiry {
 
     fn handle_answer(&mut self, cx: &mut Context<'_>, peer: &MemberId, answer: &[u8]) {
         let mut has_news = false;
-        for Item { name, absence, age } in items(answer) {
+        for Item { name, mut absence, age } in items(answer) {
+            if absence == Absence::Failed && age >= cx.unlisted().missing_retention {
+                absence = Absence::Expired;
+            }
             if cx.unlisted().absence(name).is_some_and(|own| is_news(own, absence)) {
                 has_news |= cx.unlisted_mut().resolve(name, absence, age);
             }

@@ -65,6 +65,24 @@ fn restarted_peer_reports_only_a_later_leave() {
 }
 
 #[test]
+fn expiry_on_a_peer_is_no_leave() {
+    let mut cluster = Cluster::new([restarted(0, [(0, Standing::Live)]), inquiring(1)]);
+    // The first asker misses the member when it expires, and the second still awaits it.
+    for pause in [RETENTION - 60 * SECOND, 180 * SECOND] {
+        cluster.run(pause);
+        let mut asker = restarted(cluster.nodes.len(), [(0, Standing::Live)]);
+        asker.started += 2 * RETENTION;
+        cluster.nodes.push(NodeCore::new(asker, cluster.now).unwrap());
+    }
+    cluster.run(5 * SECOND);
+    for asker in &mut cluster.nodes[2..] {
+        assert!(asker.missing(&name(0)).is_none() && asker.members().failed().next().is_none());
+        let removal = asker.force_leave(cluster.now, &name(0).as_str().into(), false);
+        assert!(removal.is_ok(), "it is still expected, and so guards a change of keys");
+    }
+}
+
+#[test]
 fn evicted_failure_is_no_leave_until_it_expires() {
     let mut cluster = Cluster::new([restarted(0, (0..=LIMIT).map(|it| (it, Standing::Dead)))]);
     assert!(cluster.nodes[0].members().get_failed(&name(0)).is_none());
