@@ -25,8 +25,10 @@ pub(crate) struct Dead {
     hosts: BTreeMap<String, (Arc<Host>, Snapshot)>,
     /// The keys from before the restart, by member. `list` shows those of the members in `hosts`.
     restored: BTreeMap<String, Vec<Arc<StoredKey>>>,
-    /// The instances that `list` shows of those keys, with their last known status.
+    /// The instances of those keys with their last known status, and the same by member. A member
+    /// that returns keeps them until its keys arrive.
     before_death: SharedList<Listing>,
+    before_death_of: BTreeMap<String, Vec<Listing>>,
     /// `None` without a data directory.
     pub(crate) file: Option<BackgroundFile>,
 }
@@ -35,6 +37,9 @@ impl Dead {
     /// Follows the state of a member.
     pub(crate) fn follow_member(&mut self, name: &str, members: &Members, copies: &Copies) {
         let member = members.views().get_any(name);
+        if member.is_none_or(|it| it.state() == MemberState::Left) {
+            self.set_before_death(name, Vec::new());
+        }
         match (member.filter(|it| it.state() == MemberState::Dead), self.hosts.contains_key(name)) {
             (Some(member), false) => {
                 let host = Arc::new(Host::new(name.into(), member));
@@ -56,6 +61,7 @@ impl Dead {
     pub(crate) fn follow_keys(&mut self, member: &str, copies: &Copies) {
         if copies.of(member).is_some_and(|keys| !keys.is_empty()) {
             self.drop_restored(member);
+            self.set_before_death(member, Vec::new());
         }
         let Some((host, keys)) = self.hosts.get_mut(member) else { return };
         let (host, latest) = (Arc::clone(host), copies.of(member).cloned().unwrap_or_default());
@@ -95,17 +101,25 @@ impl Dead {
     }
 
     fn show_restored(&mut self, member: &str) {
-        for listing in self.restored_listings(member) {
-            replace_in(&mut self.before_death, None, Some(listing.clone()));
-            self.replace(None, Some(listing));
+        let listings = self.restored_listings(member);
+        listings.iter().for_each(|it| self.replace(None, Some(it.clone())));
+        self.set_before_death(member, listings);
+    }
+
+    fn set_before_death(&mut self, member: &str, listings: Vec<Listing>) {
+        for old in self.before_death_of.remove(member).unwrap_or_default() {
+            replace_in(&mut self.before_death, Some(&old), None);
+        }
+        if !listings.is_empty() {
+            listings
+                .iter()
+                .for_each(|it| replace_in(&mut self.before_death, None, Some(it.clone())));
+            self.before_death_of.insert(member.to_owned(), listings);
         }
     }
 
     fn drop_restored(&mut self, member: &str) {
-        for listing in self.restored_listings(member) {
-            replace_in(&mut self.before_death, Some(&listing), None);
-            self.replace(Some(listing), None);
-        }
+        self.restored_listings(member).into_iter().for_each(|it| self.replace(Some(it), None));
         if self.restored.remove(member).is_some() {
             self.file.iter().for_each(BackgroundFile::mark_outdated);
         }

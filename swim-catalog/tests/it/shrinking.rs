@@ -191,3 +191,20 @@ async fn long_isolation_prefers_own_instances() {
         until(|| counts() == [4, 1]).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn stored_instance_stays_until_its_keys_arrive() {
+    let (mut hosts, [seed, _other]) = Hosts::cluster("healed", 5 * SECOND).await;
+    hosts.network.cut(address(1), address(2));
+    sleep(60 * SECOND).await;
+    seed.stop().await;
+    let seed = hosts.start(1).await;
+    seed.seconds_until_lists().await;
+    hosts.network.heal_all();
+    hosts.network.set_delay(address(2), SECOND / 5);
+    until(|| {
+        assert_eq!(count_records(&seed.catalog, "n2.service.swim."), 1);
+        !seed.catalog.summary().stale
+    })
+    .await;
+}
