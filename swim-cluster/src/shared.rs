@@ -55,7 +55,7 @@ pub(crate) struct NodeContext {
 /// Returns the members that were live before the restart.
 pub(crate) fn stored_members(stored: Option<&Stored>) -> Vec<(String, SocketAddr)> {
     let members = stored.into_iter().flat_map(|stored| &stored.members);
-    let live = members.filter(|(_, place)| place.standing == Standing::Live);
+    let live = members.filter(|(_, place)| place.standing == Standing::Live && !place.is_missing());
     live.map(|(name, place)| (name.clone(), place.address)).collect()
 }
 
@@ -63,5 +63,21 @@ impl NodeContext {
     /// Creates the span for the log events of the node's tasks.
     pub(crate) fn span(&self) -> tracing::Span {
         tracing::info_span!("agent", name = %self.name.escape_debug())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use swim_node::stored::Place;
+
+    use super::*;
+
+    #[test]
+    fn missing_member_does_not_fail_at_each_restart() {
+        let (mut stored, address) = (Stored::default(), ([10, 0, 0, 1], 7946).into());
+        for (name, since) in [("live", 7), ("missing", u64::MAX - 7)] {
+            stored.members.insert(name.to_owned(), Place::new(address, Standing::Live, since));
+        }
+        assert_eq!(stored_members(Some(&stored)), [("live".to_owned(), address)]);
     }
 }
