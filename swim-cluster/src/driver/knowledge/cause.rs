@@ -4,13 +4,17 @@ use swim_node::diagnostics::Status;
 
 use super::Knowledge;
 
+/// That of the lines about the wait itself.
+const LOG_TARGET: &str = "swim_cluster";
 /// Maximum seeds that an error names. `swim info` has all of them.
 const NAMED_SEEDS: usize = 3;
 
 /// Returns the error for a client that gets no answer in a [partial](Knowledge::is_partial) row.
 pub(super) fn error(row: Knowledge, status: &Status) -> String {
     let awaited = &status.members_awaited;
-    if !status.joined {
+    if !status.joined && status.join_attempts.unwrap_or_default() == 0 {
+        "this agent is still joining its cluster; try again in a moment".to_owned()
+    } else if !status.joined {
         let seeds = status.unanswered_seeds.iter().take(NAMED_SEEDS);
         let seeds = String::from_iter(seeds.map(|seed| format!(" ({seed})")));
         format!(
@@ -23,7 +27,8 @@ pub(super) fn error(row: Knowledge, status: &Status) -> String {
     } else if awaited.count > 0 && (row == Knowledge::Awaiting || !status.ready) {
         format!(
             "this agent has restarted, and awaits members that this answer could lack: {awaited}; \
-             try again later, or run swim force-leave for those that are gone for good"
+             if they run, check the network and the keys; if they are gone for good, run \
+             swim force-leave"
         )
     } else {
         "this agent has not fetched the services of the cluster yet; if that lasts, check that TCP \
@@ -36,21 +41,32 @@ pub(super) fn error(row: Knowledge, status: &Status) -> String {
 pub(super) fn log_change(before: Knowledge, row: Knowledge) {
     match row {
         Knowledge::Unjoined => {
-            tracing::info!("clients get only this agent's own instances until it has joined");
+            tracing::info!(
+                target: LOG_TARGET,
+                "clients get only this agent's own instances until it has joined"
+            );
         }
         Knowledge::Awaiting => {
-            tracing::info!("clients get the healthy instances that are known, and no lists yet");
+            tracing::info!(
+                target: LOG_TARGET,
+                "clients get the healthy instances that are known, and no lists yet"
+            );
         }
         Knowledge::Alone => tracing::warn!(
+            target: LOG_TARGET,
             "this agent has found no other member since its restart, so clients now get lists with \
              only its own instances"
         ),
         Knowledge::LongIsolated => tracing::warn!(
+            target: LOG_TARGET,
             "the isolation lasts, so clients now get only this agent's own instances of a service, \
              if one fits"
         ),
         Knowledge::Complete if before != Knowledge::Fetching && !before.has_known_cluster() => {
-            tracing::info!("this agent knows its cluster again, so clients get all answers");
+            tracing::info!(
+                target: LOG_TARGET,
+                "this agent knows its cluster again, so clients get all answers"
+            );
         }
         Knowledge::Fetching | Knowledge::Isolated | Knowledge::Complete => {}
     }
