@@ -77,6 +77,10 @@ impl<'a> Agent<'a> {
         self.lists().any(|(_, list)| list.live.contains(&member))
     }
 
+    pub(super) fn has_absent_members(self, sample: &Sample) -> bool {
+        !sample.missing.is_empty() || !self.list().dead.is_empty()
+    }
+
     /// Returns when it first listed another live member.
     pub(super) fn first_contact(self) -> Option<Millis> {
         self.lists().filter(|(_, list)| !list.live.is_empty()).last().map(|(at, _)| *at)

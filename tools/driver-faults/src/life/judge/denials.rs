@@ -38,7 +38,7 @@ fn objection(
         let is_dropped = sample.has_service_of(member) && agent.list().live.contains(&member);
         return (is_dropped && had_peer_lately(agent)).then_some("denial early in an isolation");
     }
-    let has_absent = !sample.missing.is_empty() || !agent.list().dead.is_empty();
+    let has_absent = agent.has_absent_members(sample);
     match agent.situation() {
         Situation::NotJoined => Some("denial without a join"),
         Situation::LoneSeed if has_absent && matches!(question, Question::Dns(_)) => {

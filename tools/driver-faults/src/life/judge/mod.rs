@@ -5,6 +5,7 @@ mod clusters;
 mod denials;
 mod errors;
 mod leftovers;
+mod staleness;
 mod table;
 
 use super::history::{History, Sample};
@@ -14,7 +15,8 @@ use agent::Agent;
 /// Returns the kind of a violation, and what was seen.
 type Rule = fn(Agent<'_>, &Sample) -> Option<(&'static str, String)>;
 
-const RULES: [Rule; 5] = [
+const RULES: [Rule; 6] = [
+    staleness::check,
     errors::check,
     denials::check,
     leftovers::check_answers,

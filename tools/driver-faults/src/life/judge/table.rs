@@ -70,7 +70,9 @@ impl Agent<'_> {
 
     /// Returns for how long it has surely known the cluster.
     pub(super) fn time_knowing(self) -> Millis {
-        let old_for = self.age().saturating_sub(self.plan.wait_in_touch());
+        let joined_for = self
+            .time_while(|it, sample| it.first_contact().is_some() || sample.services().is_some());
+        let old_for = joined_for.saturating_sub(self.plan.wait_in_touch());
         old_for.min(self.time_while(|_, it| it.awaited.is_empty() && it.is_current()))
     }
 }
