@@ -11,12 +11,27 @@ mod report;
 mod run;
 
 /// Seeds that have found faults.
-const FIXED_SEEDS: &[u64] = &[1];
+const FIXED_SEEDS: &[u64] = &[
+    223,   // The survivor of two restarts.
+    14,    // A seed finds none of its live members.
+    298,   // A host returns to a peer that knows the cluster.
+    47,    // An agent restarts with a wrong key.
+    55,    // The last host restarts after its seed has left.
+    67,    // Three of four hosts are destroyed.
+    26,    // A member stays missing across a restart.
+    10111, // A silent member delays the fetch from a peer that has restarted too.
+    258,   // A host retires, and the peer that saw it restarts.
+    644,   // A host moves to the second cluster, and restarts again during its wait.
+];
+/// So many of them run without `SWIM_SWEEP`. The others take several seconds.
+const QUICK_SEEDS: usize = 8;
 
 #[test]
 fn clients_keep_their_answers() {
+    let is_sweep = std::env::var_os("SWIM_SWEEP").is_some_and(|it| it == "1");
+    let fixed = if is_sweep { FIXED_SEEDS } else { &FIXED_SEEDS[..QUICK_SEEDS] };
     let mut failed = Vec::new();
-    for seed in crate::seeds::selected_or(FIXED_SEEDS) {
+    for seed in crate::seeds::selected_or(fixed) {
         let history = run::run(draw::plan(seed));
         let violations = judge::judge(&history);
         report::print(&history, &violations);

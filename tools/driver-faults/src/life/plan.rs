@@ -49,7 +49,7 @@ pub(super) struct Cut {
 }
 
 impl Cut {
-    pub(super) fn separates(&self, one: Member, other: Member) -> bool {
+    fn separates(&self, one: Member, other: Member) -> bool {
         self.side.contains(&one) != self.side.contains(&other)
     }
 }
@@ -73,6 +73,10 @@ impl Plan {
     pub(super) fn changes(&self) -> BTreeSet<Millis> {
         let times = self.lives.iter().map(|it| &it.time).chain(self.cuts.iter().map(|it| &it.time));
         times.flat_map(|time| [time.start, time.end]).collect()
+    }
+
+    pub(super) fn is_cut(&self, one: Member, other: Member, now: Millis) -> bool {
+        self.cuts.iter().any(|it| it.time.contains(&now) && it.separates(one, other))
     }
 
     /// Returns the time since which both processes have run without a cut between them.

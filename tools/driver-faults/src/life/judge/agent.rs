@@ -77,6 +77,10 @@ impl<'a> Agent<'a> {
         self.lists().any(|(_, list)| list.live.contains(&member))
     }
 
+    pub(super) fn has_seen_end_of(self, member: Member) -> bool {
+        self.lists().any(|(_, list)| list.dead.contains(&member) || list.left.contains(&member))
+    }
+
     pub(super) fn has_absent_members(self, sample: &Sample) -> bool {
         !sample.missing.is_empty() || !self.list().dead.is_empty()
     }

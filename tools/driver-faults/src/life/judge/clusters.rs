@@ -47,7 +47,8 @@ pub(super) fn foreign_member(agent: Agent<'_>) -> Option<Member> {
 /// Returns true if the manual warns that the clusters can merge now.
 pub(super) fn may_merge(agent: Agent<'_>) -> bool {
     let mut running = agent.all().filter(|it| it.life.time.end + SECOND >= agent.now);
-    running.any(|it| asks_all_stored_members(it) || has_missed_a_move(it))
+    running
+        .any(|it| asks_all_stored_members(it) || has_missed_a_move(it) || expects_old_cluster(it))
 }
 
 /// A restarted agent does so unless it finds an older process of its cluster at once.
@@ -70,4 +71,12 @@ fn has_missed_a_move(agent: Agent<'_>) -> bool {
             });
             states.next() == Some(true)
         })
+}
+
+/// A host that moves with its directory notices that only at its first start, and after a second.
+fn expects_old_cluster(agent: Agent<'_>) -> bool {
+    let moved = agent.lineage().skip(1).take_while(|it| it.life.is_in_second_cluster);
+    let Some(first) = moved.last().filter(|it| it.has_restarted()) else { return false };
+    let time = &first.life.time;
+    time.end - time.start < HEAD_START || !first.at(time.start).list().dead.is_empty()
 }

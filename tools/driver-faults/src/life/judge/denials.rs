@@ -54,11 +54,18 @@ fn objection(
 /// Each agent counts the pause itself, so its own verdict may come before that of its peer.
 fn is_known_to_peer(agent: Agent<'_>, member: Member) -> bool {
     let gives = |peer: Agent<'_>| peer.time_while(|_, it| it.has_service_of(member));
+    // A peer that is found after the join does not gossip its suspects again.
+    let is_source = |peer: Agent<'_>| {
+        agent.first_contact().is_some_and(|at| agent.at(at).has_met(peer.life.member))
+    };
+    let is_due = agent.has_met(member) || agent.time_in_reach(agent.latest_of(member)).is_some();
+    let has_own_verdict = agent.has_seen_end_of(member) && !agent.list().live.contains(&member);
     agent.latest_of(member).age() > EXCHANGE_TIME + SLACK
-        && !agent.list().dead.contains(&member)
-        && !agent.list().left.contains(&member)
+        && !has_own_verdict
         && agent.peers().any(|(peer, time)| {
-            gives(peer).min(time) > EXCHANGE_TIME && peer.time_knowing() > EXCHANGE_TIME
+            (is_due || is_source(peer))
+                && gives(peer).min(time) > EXCHANGE_TIME
+                && peer.time_knowing() > EXCHANGE_TIME
         })
 }
 
@@ -84,9 +91,15 @@ fn is_late(agent: Agent<'_>, member: Member) -> bool {
     if !agent.former().is_some_and(|it| it.list().live.contains(&member)) {
         return false;
     }
-    let has_seen_end = |it: Agent<'_>| {
-        it.lists().any(|(_, list)| list.dead.contains(&member) || list.left.contains(&member))
-    };
+    // The instances at a former address end before those at the new one arrive.
+    let latest = agent.latest_of(member);
+    let before = agent.all().rfind(|it| it.life.member == member && it.index < latest.index);
+    if before.is_some_and(|it| it.life.address != latest.life.address)
+        && agent.samples().any(|it| it.has_service_of(member))
+    {
+        return false;
+    }
+    let has_seen_end = |it: Agent<'_>| it.has_seen_end_of(member);
     // A peer passes on that another one knows the cluster, so that one may have stopped since.
     let may_know_better = |peer: Agent<'_>| {
         let last = peer.at(peer.now.min(peer.life.time.end));

@@ -41,7 +41,8 @@ fn objection(agent: Agent<'_>, question: Question) -> Option<&'static str> {
             (agent.age() > plan.lone_time() + SLACK).then_some("error of a lone seed")
         }
         Situation::Joined => {
-            let is_over = agent.time_without_peers() > plan.lone_time() + EXCHANGE_TIME;
+            let alone = agent.time_without_peers().min(agent.now - agent.first_contact()?);
+            let is_over = alone > plan.lone_time() + EXCHANGE_TIME;
             is_over.then_some("error after the loss of all peers")
         }
     }

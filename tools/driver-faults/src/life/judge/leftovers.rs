@@ -19,16 +19,32 @@ pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'stat
                     (is_wrong && *time > EXCHANGE_TIME).then_some("former address")
                 }
                 None if peers.is_empty() => {
-                    let is_due = agent.time_without_peers() > plan.isolation_time() + EXCHANGE_TIME;
+                    let is_due = time_isolated(agent) > plan.isolation_time() + EXCHANGE_TIME;
                     let has_own = question.name() == Some(Name::Web);
                     (is_due && has_own).then_some("lost host beside an own instance")
                 }
                 None => {
                     let time = time_out_of_reach(agent, member).min(agent.time_in_touch()?);
-                    (time > detection).then_some("lost host after the pause")
+                    // A peer that was cut off can bring back a member whose tombstone has ended.
+                    let listed = agent.time_with(|list| list.live.contains(&member));
+                    (time.min(listed.unwrap_or(time)) > detection)
+                        .then_some("lost host after the pause")
                 }
             };
             Some((kind?, format!("{question:?} has n{member}")))
+        })
+    })
+}
+
+/// The host of a stopped member refuses connections, which shows the agent that its network works.
+fn time_isolated(agent: Agent<'_>) -> Millis {
+    agent.time_while(|agent, _| {
+        !agent.list().live.iter().any(|&member| {
+            let other = agent.latest_of(member);
+            let refuses = other.life.time.end <= agent.now
+                && other.life.ending != Ending::PowerOff
+                && !agent.plan.is_cut(agent.life.member, member, agent.now);
+            refuses || agent.time_in_reach(other).is_some()
         })
     })
 }

@@ -90,8 +90,7 @@ fn set_cuts(plan: &Plan, network: &Network, now: Millis) {
     network.heal_all();
     for one in hosts.values() {
         for other in hosts.values() {
-            let mut cuts = plan.cuts.iter().filter(|it| it.time.contains(&now));
-            if is_off(one) || cuts.any(|it| it.separates(one.member, other.member)) {
+            if is_off(one) || plan.is_cut(one.member, other.member, now) {
                 network.cut(one.address, other.address);
             }
         }
