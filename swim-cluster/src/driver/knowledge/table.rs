@@ -91,9 +91,10 @@ impl Situation {
             Former::Absent => is_overdue && !self.has_peers,
             Former::Gone | Former::Nobody => false,
         };
-        // Without late members, the whole fetch is about to end.
+        // Without late members, the whole fetch is about to end, unless a silent one delays it.
         let enough = match self.former {
             Former::Late(_) => Fetched::OnePeer,
+            _ if is_overdue => Fetched::OnePeer,
             _ => Fetched::AllPeers,
         };
         let row = if !self.has_joined {
