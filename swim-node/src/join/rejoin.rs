@@ -236,6 +236,10 @@ impl Rejoin {
         let is_due = self.next_attempt.is_some_and(|at| at <= env.now);
         if is_due && self.scope.is_none() && !env.is_single_node {
             self.scope = Some(self.choose_scope(env, is_seed));
+            if self.scope == Some(Scope::Nobody) {
+                // The next start remembers the new cluster too, and so cannot notice the move.
+                env.unlisted.store_awaited_as_missing();
+            }
         }
         let is_member = |address: &SocketAddr| has_live_member(&env.protocol, address);
         self.start_attempt(env.now, env.is_single_node, is_member, |name| {

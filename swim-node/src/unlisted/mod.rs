@@ -240,6 +240,14 @@ impl Unlisted {
         }
     }
 
+    /// Lets the next start take the awaited members for missing. The wait of this run goes on.
+    pub(crate) fn store_awaited_as_missing(&mut self) {
+        for (name, entry) in self.table.after("").filter(|(_, it)| it.absence == Absence::Awaited) {
+            let place = Place::missing(entry.address, self.epoch, self.clock.system_time());
+            self.unstored.push(Change::Member { name: name.to_owned(), place });
+        }
+    }
+
     /// Prolongs the wait by the time before `now` in which this node could not ask any member.
     pub(crate) fn prolong_wait(&mut self, time: Duration, now: Instant) {
         if let Some(wait) = &mut self.wait {
