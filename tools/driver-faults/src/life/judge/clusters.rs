@@ -74,9 +74,11 @@ fn has_missed_a_move(agent: Agent<'_>) -> bool {
 }
 
 /// A host that moves with its directory notices that only at its first start, and after a second.
+/// If a former member has gone, it may also take its new seed for the replacement.
 fn expects_old_cluster(agent: Agent<'_>) -> bool {
-    let moved = agent.lineage().skip(1).take_while(|it| it.life.is_in_second_cluster);
+    let moved = agent.lineage().take_while(|it| it.life.is_in_second_cluster);
     let Some(first) = moved.last().filter(|it| it.has_restarted()) else { return false };
-    let time = &first.life.time;
-    time.end - time.start < HEAD_START || !first.at(time.start).list().dead.is_empty()
+    let (time, live) = (&first.life.time, first.live_at_stop());
+    let mut old_lists = first.lineage().skip(1).flat_map(Agent::lists);
+    time.end - time.start < HEAD_START || old_lists.any(|(_, list)| !list.live.is_subset(&live))
 }
