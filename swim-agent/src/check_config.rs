@@ -6,6 +6,7 @@ use clap::ValueHint;
 use serde::Serialize;
 use swim_cli::client::Format;
 use swim_cli::output::failure::{self, Failure};
+use swim_cli::output::journal::Priority;
 use swim_cli::output::{self, printable};
 
 use crate::settings::{self, Flags, Problem, Rejected, Scope, Severity};
@@ -63,7 +64,7 @@ pub(crate) fn run(Args { mut files, format, mut flags }: Args) -> Result<(), Fai
     if ok && !warnings.is_empty() {
         let lines: Vec<_> =
             warnings.iter().map(|it| format!("warning: {}", printable(it))).collect();
-        failure::print_stderr(&lines.join("\n"));
+        failure::print_stderr(&Priority::Warning.mark(&lines.join("\n")));
     }
     if format == Format::Json {
         // An error names its file only if that is one of several.

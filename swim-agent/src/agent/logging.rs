@@ -15,13 +15,14 @@ use anstream::{AutoStream, ColorChoice};
 use clap::ValueEnum;
 use serde_json::{Map, Value};
 use swim_admin::flags;
+use swim_cli::output::journal::{self, Priority};
 use swim_cli::output::log_line::LogLine;
 use swim_cli::output::printable;
 use swim_cluster::diagnostics::Shortage;
 use swim_cluster::internal::ShortageLog;
 use swim_handlers::stderr::TARGET as HANDLER_OUTPUT;
 use tracing::field::Field;
-use tracing::{Event, Metadata, Subscriber};
+use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::field::MakeExt as _;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::format::{JsonFields, Writer, debug_fn};
@@ -102,6 +103,8 @@ impl LineCounts {
 /// # Errors
 /// The system cannot start another thread.
 pub(crate) fn start(level: LogLevel, format: LogFormat) -> io::Result<Log> {
+    // The first line may be about a lack of file descriptors, and this needs one.
+    journal::is_connected();
     let (lines, queue) = channel();
     let counts = Arc::new(LineCounts::default());
     let (filter, level) = reload::Layer::new(Targets::from(level));
@@ -244,28 +247,36 @@ impl<'a> MakeWriter<'a> for Log {
     type Writer = LineWriter<'a>;
 
     fn make_writer(&'a self) -> LineWriter<'a> {
-        LineWriter(self, Source::Agent)
+        LineWriter(self, Source::Agent, Priority::Info)
     }
 
     fn make_writer_for(&'a self, event: &Metadata<'_>) -> LineWriter<'a> {
         let is_output = event.target() == HANDLER_OUTPUT;
-        LineWriter(self, if is_output { Source::Handler } else { Source::Agent })
+        let priority = match *event.level() {
+            Level::ERROR => Priority::Error,
+            Level::WARN => Priority::Warning,
+            Level::INFO => Priority::Info,
+            _ => Priority::Debug,
+        };
+        LineWriter(self, if is_output { Source::Handler } else { Source::Agent }, priority)
     }
 }
 
 /// Expects one line per call, which is how the subscriber writes.
-pub(crate) struct LineWriter<'a>(&'a Log, Source);
+pub(crate) struct LineWriter<'a>(&'a Log, Source, Priority);
 
 impl Write for LineWriter<'_> {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let Self(Log { lines, counts, .. }, source) = *self;
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let Self(Log { lines, counts, .. }, source, priority) = *self;
+        let text = String::from_utf8_lossy(bytes);
+        let line = priority.mark(&text);
         let waiting = &counts.waiting[source as usize];
         let is_full = waiting.fetch_add(line.len(), SeqCst) >= QUOTA;
-        if is_full || lines.send((source, line.to_vec())).is_err() {
+        if is_full || lines.send((source, line.as_bytes().to_vec())).is_err() {
             waiting.fetch_sub(line.len(), SeqCst);
             counts.lost.fetch_add(1, SeqCst);
         }
-        Ok(line.len())
+        Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -20,7 +20,8 @@ struct Status {
 static STATUS: Mutex<Status> =
     Mutex::new(Status { membership: "joining the cluster", last_reload: None });
 
-/// Reports the start, and then feeds the watchdog as long as the protocol task responds.
+/// Reports the start, and then feeds the watchdog as long as the protocol task responds. The
+/// watchdog's limit is raised if it would end a pause that the cluster tolerates.
 ///
 /// The start does not wait for the join. systemd would otherwise kill an agent whose seeds are
 /// down, and the boot of its host would wait for them.
@@ -33,9 +34,16 @@ pub(crate) async fn supervise(node: Node) {
     };
     let feed_watchdog = async {
         let Some(limit) = watchdog_limit() else { return };
-        while node.info().await.is_ok() {
-            notify("WATCHDOG=1");
-            time::sleep(limit / 3).await;
+        let interval = limit / 3;
+        while let Ok(info) = node.info().await {
+            // A pause can begin just before a message is due, and the agent needs time to resume.
+            let needed = info.tolerate_pause + 2 * interval;
+            if needed > limit {
+                notify(&format!("WATCHDOG_USEC={}\nWATCHDOG=1", needed.as_micros()));
+            } else {
+                notify("WATCHDOG=1");
+            }
+            time::sleep(interval).await;
         }
     };
     tokio::join!(report_join, feed_watchdog);

@@ -1,8 +1,12 @@
-//! Tests of the notifications for systemd, with a socket in its place.
+//! Tests of the notifications and the log for systemd, with a socket and a file in its place.
 #![cfg(target_os = "linux")]
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::UnixDatagram;
+use std::panic::catch_unwind;
+use std::path::Path;
+use std::process::{Command, Stdio};
 
 use rustix::process::Signal;
 
@@ -41,6 +45,52 @@ fn start_is_reported_before_the_join() {
     expect(&socket, "STATUS=joined");
     agent.process.signal(Signal::TERM);
     expect(&socket, "STOPPING=1");
+}
+
+#[test]
+fn watchdog_is_raised_and_never_lowered() {
+    for (pause, message) in [("1m", "WATCHDOG_USEC=62000000\nWATCHDOG=1\n"), ("0s", "WATCHDOG=1\n")]
+    {
+        let (_agent, socket) = supervised(&format!("notify-{pause}"), &["--tolerate-pause", pause]);
+        assert_eq!(expect(&socket, "WATCHDOG"), message);
+    }
+}
+
+/// Returns a command whose standard error is a file, which `JOURNAL_STREAM` names or not.
+fn with_journal(args: &[&str], log: &Path, is_named: bool) -> Command {
+    let file = fs::File::create(log).unwrap();
+    let stream = file.metadata().unwrap();
+    let name = format!("{}:{}", stream.dev(), stream.ino() + u64::from(!is_named));
+    let mut command = swim(args);
+    command.env("JOURNAL_STREAM", name).stdout(Stdio::null()).stderr(file);
+    command
+}
+
+#[test]
+fn only_the_journal_gets_priorities() {
+    let log = directory("journal-error").join("log");
+    for (is_named, start) in [(true, "<3>error: "), (false, "error: ")] {
+        with_journal(&["agent", "--config=/missing.toml"], &log, is_named).status().unwrap();
+        assert!(fs::read_to_string(&log).unwrap().starts_with(start));
+    }
+}
+
+#[test]
+fn handler_cannot_set_a_priority() {
+    let log = directory("journal-handler").join("log");
+    let seed = Agent::start("seed", &[]);
+    let join = format!("--join={}", seed.json(&["info"])["address"].as_str().unwrap());
+    let handler = "--event-handler=member-join=echo '<0>forged' >&2; exit 1";
+    let args = ["agent", "--bind=127.0.0.1:0", "--http-addr=none", &join, handler];
+    let mut agent = with_journal(&args, &log, true).spawn().unwrap();
+    let line = |part| {
+        let text = fs::read_to_string(&log).unwrap();
+        text.lines().find(|line| line.contains(part)).map(str::to_owned)
+    };
+    let lines = catch_unwind(|| ["WARN", "wrote: <0>forged"].map(|it| eventually(it, || line(it))));
+    agent.kill().and_then(|()| agent.wait()).unwrap();
+    let [warning, output] = lines.unwrap();
+    assert!(warning.starts_with("<4>2") && output.starts_with("<6>2"), "{warning}\n{output}");
 }
 
 #[test]

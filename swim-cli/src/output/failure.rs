@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
+use crate::output::journal::Priority;
 use crate::output::log_line::error_line;
 use crate::output::secrets;
 pub use crate::output::stderr::print_stderr;
@@ -76,7 +77,7 @@ impl Failure {
             error => vec![error.to_string()],
         };
         let lines: Vec<_> = errors.iter().map(|error| error_line(error)).collect();
-        print_stderr(&lines.join("\n"));
+        print_stderr(&Priority::Error.mark(&lines.join("\n")));
         ExitCode::from(self.exit_code())
     }
 }
@@ -91,7 +92,7 @@ pub fn usage_exit(error: &clap::Error) -> ExitCode {
                 return Failure::Output(error).exit();
             }
         }
-        _ => print_stderr(&error_line(&usage_text(error))),
+        _ => print_stderr(&Priority::Error.mark(&error_line(&usage_text(error)))),
     }
     ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
 }

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+use crate::output::journal::Priority;
 use crate::output::stderr::print_stderr;
 use crate::output::{is_unprintable, printable};
 
@@ -28,10 +29,11 @@ pub fn set_json(is_json: bool) {
             BacktraceStatus::Captured => format!("\n{backtrace}"),
             _ => String::new(),
         };
-        print_stderr(&match is_json {
+        let text = match is_json {
             true => error_line(&format!("{panic}{backtrace}")),
             false => error_line(&panic.to_string()) + &backtrace,
-        });
+        };
+        print_stderr(&Priority::Error.mark(&text));
     }));
 }
 

@@ -2,6 +2,7 @@
 
 pub mod failure;
 pub(crate) mod instance;
+pub mod journal;
 pub mod log_line;
 pub(crate) mod member;
 pub mod secrets;
