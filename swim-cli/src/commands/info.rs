@@ -1,6 +1,7 @@
 //! `swim info`: shows the state of the agent or of one member.
 
 use std::fmt::Write as _;
+use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use swim_admin::routes::info::{
@@ -16,6 +17,9 @@ use crate::output::failure::Failure;
 use crate::output::instance::InstanceText;
 use crate::output::trouble;
 
+/// The key of the share of refuted suspicions and deaths.
+const REFUTED: &str = "convergence.false_positive_rate";
+
 /// Show the problems of the cluster and the state of the agent, or the state of one member.
 #[derive(clap::Args)]
 pub struct Args {
@@ -23,7 +27,7 @@ pub struct Args {
     /// all these.
     #[arg(value_name = "NAME", value_parser = address::member_name)]
     name: Option<String>,
-    /// Add a description to each value.
+    /// Add a description to each value, and show the counters on a terminal too.
     #[arg(long, conflicts_with = "name")]
     explain: bool,
     #[command(flatten)]
@@ -37,7 +41,12 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         return body.print(member_text);
     }
     let query = if args.explain { vec![("explain", "true".to_owned())] } else { Vec::new() };
-    args.client.get("/v1/info", &query)?.print(to_text)
+    let answer = args.client.get("/v1/info", &query)?;
+    if args.explain || !std::io::stdout().is_terminal() {
+        return answer.print(to_text);
+    }
+    let (columns, rows) = ratatui::crossterm::terminal::size().unwrap_or_default();
+    answer.print(|info| to_screen(info, columns.into(), rows.into()))
 }
 
 /// Returns the path of a member's details on the HTTP API.
@@ -195,11 +204,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
             "convergence.message_overhead",
             format!("{:.1}", convergence.message_overhead),
         ),
-        (
-            "false positives",
-            "convergence.false_positive_rate",
-            format!("{:.1} %", 100.0 * convergence.false_positive_rate),
-        ),
+        ("false positives", REFUTED, format!("{:.1} %", 100.0 * convergence.false_positive_rate)),
         (
             "data directory",
             "data_dir_problems",
@@ -258,6 +263,34 @@ fn problems(info: &InfoBody) -> String {
     list_or(&texts, ", ", "none")
 }
 
+/// Returns the text for a terminal of this size, on which the problems must stay in sight.
+fn to_screen(info: &InfoBody, columns: usize, rows: usize) -> String {
+    let mut text = String::new();
+    write_field(&mut text, "problems", &problems(info), None);
+    let first_line = text.clone();
+    for (label, key, value) in fields(info) {
+        if key == REFUTED {
+            // Its label for scripts suggests false deaths, but most are only suspicions.
+            write_field(
+                &mut text,
+                "refuted",
+                &format!("{value} of all suspicions and deaths"),
+                None,
+            );
+        } else {
+            write_field(&mut text, label, &value, None);
+        }
+    }
+    text.extend(info.accusations.iter().map(|incident| history::lines(incident, &info.name)));
+    write_field(&mut text, "counters", "see swim info --explain, or swim info | less", None);
+    let heights = text.lines().map(|line| line.chars().count().div_ceil(columns.max(1)));
+    if heights.sum::<usize>() >= rows {
+        text.push_str(&first_line);
+    }
+    text.trim_end().to_owned()
+}
+
+/// Returns all values, in the form that scripts read.
 fn to_text(info: &InfoBody) -> String {
     let glossary = info.glossary.as_ref();
     let describe = |key: &str| glossary?.get(key).map(String::as_str);
@@ -287,4 +320,24 @@ fn write_field(text: &mut String, label: &str, value: &str, description: Option<
         Some(about) => writeln!(text, "{label:<33}{value:<34}  {}", output::printable(about)),
         None => writeln!(text, "{label:<33}{value}"),
     };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::top::fixtures;
+
+    #[test]
+    fn problems_stay_in_sight_on_any_terminal() {
+        let mut info = fixtures::info(1_000, 0);
+        info.counters.extend((0..100).map(|number| (format!("counter_{number}"), 0)));
+        for rows in [24, 60] {
+            let text = to_screen(&info, 100, rows);
+            let in_sight = text.lines().rev().take(rows - 1);
+            assert_eq!(in_sight.filter(|line| line.starts_with("problems")).count(), 1, "{text}");
+            assert!(text.contains("0.0 % of all suspicions") && !text.contains("counter_0"));
+        }
+        let piped = to_text(&info);
+        assert!(piped.contains("counter_0") && piped.contains("false positives"));
+    }
 }
