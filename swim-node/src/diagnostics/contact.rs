@@ -11,7 +11,8 @@ pub struct Contact {
     /// Time since the last datagram from the member's address; `None` before the first one.
     pub heard: Option<Duration>,
     /// Result of this node's last stream to the member's address; `None` before the first one.
-    /// Streams are rare, because they carry only what datagrams cannot.
+    /// Streams are rare, because they carry only what datagrams cannot. A failure during an outage
+    /// of the member or of this node is dropped when that outage ends.
     pub stream: Option<StreamContact>,
     /// Set while this node is [isolated](crate::diagnostics::Status::isolation), for members that
     /// were live when it began: the beginning, by this node's system clock.

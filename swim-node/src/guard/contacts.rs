@@ -1,4 +1,7 @@
 //! The contact with each address: when datagrams and streams last got through, and its rate limit.
+//!
+//! Operators take a failed stream to a live member for a firewall. Streams are rare, so no success
+//! may follow. Therefore a failure is dropped when the outage that explains it has ended.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -23,10 +26,25 @@ pub(crate) struct Contacts {
 #[derive(Debug, Default)]
 struct AddressContact {
     last_datagram: Option<Instant>,
-    /// When the last stream ended, and why it failed if it did. Most members have had none.
-    last_stream: Option<Box<(Instant, Option<String>)>>,
+    /// Most members have had none.
+    last_stream: Option<Box<LastStream>>,
     /// Limits the datagrams of a member.
     bucket: Bucket,
+}
+
+/// The result of the latest stream to an address.
+#[derive(Debug)]
+pub(crate) struct LastStream {
+    pub(crate) ended: Instant,
+    pub(crate) failure: Option<String>,
+    /// Whether datagrams got no answer either.
+    pub(crate) is_fallback: bool,
+}
+
+impl AddressContact {
+    fn forget_failure(&mut self) {
+        self.last_stream.take_if(|it| it.failure.is_some());
+    }
 }
 
 impl Contacts {
@@ -64,16 +82,28 @@ impl Contacts {
     }
 
     /// Records that a stream worked, or why it failed.
-    pub(crate) fn record_stream(&mut self, to: SocketAddr, failure: Option<String>, now: Instant) {
-        self.entry(&to).last_stream = Some(Box::new((now, failure)));
+    pub(crate) fn record_stream(&mut self, to: SocketAddr, stream: LastStream) {
+        self.entry(&to).last_stream = Some(Box::new(stream));
     }
 
-    /// Removes a failure that was recorded before the member at this address restarted.
-    pub(crate) fn forget_failure(&mut self, address: &SocketAddr) {
+    /// Drops the failure from an outage of the member at an address. With `None`, the outage was
+    /// this node's own, which takes O(n).
+    pub(crate) fn handle_return(&mut self, address: Option<SocketAddr>) {
+        match address {
+            Some(address) => self.get_mut(&address).into_iter().for_each(|it| it.forget_failure()),
+            None => self.by_address.iter_mut().for_each(|(_, it)| it.forget_failure()),
+        }
+    }
+
+    /// Drops the failure of a fallback if datagrams have arrived since. An outage of one path
+    /// causes no suspicion, so nothing else shows its end.
+    pub(crate) fn forget_outdated_fallback(&mut self, address: &SocketAddr) {
         if let Some(contact) = self.get_mut(address)
-            && let Some((_, Some(_))) = contact.last_stream.as_deref()
+            && let Some(last) = &contact.last_stream
+            && last.is_fallback
+            && contact.last_datagram > Some(last.ended)
         {
-            contact.last_stream = None;
+            contact.forget_failure();
         }
     }
 
@@ -88,9 +118,9 @@ impl Contacts {
     pub(crate) fn of(&self, address: &SocketAddr, now: Instant) -> Contact {
         let found = self.by_address.find(self.hasher.address(address), |(at, _)| at == address);
         let Some((_, contact)) = found else { return Contact::default() };
-        let stream = contact.last_stream.as_deref().map(|(at, failure)| StreamContact {
-            ago: now.saturating_duration_since(*at),
-            failure: failure.clone(),
+        let stream = contact.last_stream.as_deref().map(|last| StreamContact {
+            ago: now.saturating_duration_since(last.ended),
+            failure: last.failure.clone(),
         });
         let last_datagram = contact.last_datagram.map(|at| now.saturating_duration_since(at));
         Contact { heard: last_datagram, stream, ..Contact::default() }
@@ -101,14 +131,31 @@ impl Contacts {
 mod tests {
     use super::*;
 
+    fn stream(failure: Option<&str>, ended: Instant) -> LastStream {
+        LastStream { ended, failure: failure.map(str::to_owned), is_fallback: false }
+    }
+
+    #[test]
+    fn later_datagram_outdates_only_a_failed_fallback() {
+        let (now, address) = (Instant::now(), SocketAddr::from(([127, 0, 0, 1], 1)));
+        for is_fallback in [false, true] {
+            let mut contacts = Contacts::default();
+            contacts
+                .record_stream(address, LastStream { is_fallback, ..stream(Some("refused"), now) });
+            contacts.record_datagram(&address, now + std::time::Duration::from_secs(1));
+            contacts.forget_outdated_fallback(&address);
+            assert_eq!(contacts.of(&address, now).stream.is_none(), is_fallback);
+        }
+    }
+
     #[test]
     fn only_failures_are_forgotten_after_restart() {
         let now = Instant::now();
         let mut contacts = Contacts::default();
         let [down, up] = [1, 2].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
-        contacts.record_stream(down, Some("refused".to_owned()), now);
-        contacts.record_stream(up, None, now);
-        [down, up].iter().for_each(|at| contacts.forget_failure(at));
+        contacts.record_stream(down, stream(Some("refused"), now));
+        contacts.record_stream(up, stream(None, now));
+        [down, up].iter().for_each(|at| contacts.handle_return(Some(*at)));
         assert_eq!(contacts.of(&down, now).stream, None);
         assert!(contacts.of(&up, now).stream.is_some_and(|stream| stream.failure.is_none()));
     }
@@ -120,7 +167,7 @@ mod tests {
         let member: SocketAddr = ([127, 0, 0, 1], 1).into();
         contacts.record_datagram(&member, now);
         for port in 2..=100 {
-            contacts.record_stream(([127, 0, 0, 1], port).into(), None, now);
+            contacts.record_stream(([127, 0, 0, 1], port).into(), stream(None, now));
             contacts.tidy(1, |address| *address == member);
             assert!(contacts.by_address.len() <= 2 + SLACK);
         }

@@ -177,9 +177,14 @@ impl NodeCore {
 
     fn handle_member_event(&mut self, event: MemberEvent) {
         self.joiner.handle_member_event(&event, self.env.now);
-        if event.kind == EventKind::Joined || event.reason == Reason::Restarted {
-            self.guard.contacts.forget_failure(&event.address);
+        let has_joined = event.kind == EventKind::Joined || event.reason == Reason::Restarted;
+        if has_joined {
             self.guard.namesakes.forget(&event.address);
+        }
+        if has_joined || event.kind == EventKind::Refuted {
+            let other = (event.member.as_str() != self.env.own_name()).then_some(event.address);
+            self.guard.contacts.handle_return(other);
+            self.outbox.streams.handle_return(other);
         }
         let is_new_run =
             matches!(event.kind, EventKind::Joined | EventKind::Died | EventKind::Left)

@@ -88,6 +88,9 @@ impl NodeCore {
     /// Returns when datagrams and streams last reached a member. It is empty for an unknown one.
     pub fn contact(&mut self, now: Instant, id: &MemberId) -> Contact {
         let member = self.env.protocol.record(id.as_str());
+        if let Some(alive) = member.filter(|it| it.state == MemberState::Alive) {
+            self.guard.contacts.forget_outdated_fallback(&alive.address);
+        }
         let contact = member.map(|member| self.guard.contacts.of(&member.address, now));
         Contact {
             round_trip: self.env.protocol.round_trip(id),

@@ -7,6 +7,7 @@ use bytes::BytesMut;
 
 use super::NodeCore;
 use crate::encryption::Carrier;
+use crate::guard::contacts::LastStream;
 use crate::guard::decoder::PacketError;
 use crate::guard::packet::{Packet, Via};
 use crate::guard::stream_queue::StreamQueue;
@@ -152,7 +153,13 @@ impl NodeCore {
         if failure.is_some() && !is_refused {
             self.renewal.after_failed_stream(env);
         }
-        guard.contacts.record_stream(stream.to, failure.map(|it| it.reason.why), env.now);
+        if failure.is_none() || !stream.has_met_outage {
+            let (failure, is_fallback) =
+                (failure.map(|it| it.reason.why), stream.purpose.is_fallback());
+            guard
+                .contacts
+                .record_stream(stream.to, LastStream { ended: env.now, failure, is_fallback });
+        }
         self.tidy_contacts();
     }
 

@@ -89,6 +89,11 @@ impl Purpose {
         matches!(self, Self::Validate | Self::Watch)
     }
 
+    /// Returns true if the stream is opened only because datagrams get no answer.
+    pub(crate) fn is_fallback(self) -> bool {
+        matches!(self, Self::Probe | Self::Gossip)
+    }
+
     /// Returns true if the stream serves only to notice a crash.
     pub(crate) fn is_about_crashes(self) -> bool {
         matches!(self, Self::Watch | Self::PortProbe)
@@ -114,6 +119,8 @@ pub(crate) struct OpenStream {
     /// Ties an encrypted answer to its request.
     pub(crate) answer_carrier: Carrier,
     pub(crate) answers: usize,
+    /// Whether an outage of either end has ended since it was opened.
+    pub(crate) has_met_outage: bool,
 }
 
 impl OpenStream {
@@ -154,6 +161,13 @@ pub(crate) struct OutboundStreams {
 }
 
 impl OutboundStreams {
+    /// Notes the end of an outage of the member at an address, or with `None` of this node.
+    pub(crate) fn handle_return(&mut self, address: Option<SocketAddr>) {
+        for stream in self.open.values_mut() {
+            stream.has_met_outage |= address.is_none_or(|it| it == stream.to);
+        }
+    }
+
     /// Sends `packet` to `to` on a new stream. If too many are open, a transfer waits for a free
     /// one, behind earlier transfers. Other packets are dropped, and the result is false.
     pub(super) fn send(
@@ -259,8 +273,16 @@ impl OutboundStreams {
         let id = StreamId(self.next_id);
         self.next_id += 1;
         self.used[purpose.slots().0] += 1;
-        self.open
-            .insert(id, OpenStream { to, purpose, answer_carrier: Carrier::Stream, answers: 0 });
+        self.open.insert(
+            id,
+            OpenStream {
+                to,
+                purpose,
+                answer_carrier: Carrier::Stream,
+                answers: 0,
+                has_met_outage: false,
+            },
+        );
         let (first_byte_timeout, timeout) = purpose.timeouts();
         let (is_unvalidated, is_watch) = (purpose == Purpose::Validate, purpose == Purpose::Watch);
         let stream = OutboundStream {

@@ -152,3 +152,22 @@ async fn healthy_pair_is_never_isolated() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn outage_leaves_no_failing_stream() {
+    let network = Network::new();
+    let agents = cluster(&network, 5).await;
+    // The last outage concerns only one path.
+    for (seconds, others) in [(3, 2..=5), (11, 2..=5), (20, 2..=2)] {
+        others.for_each(|number| network.cut(addr(1), addr(number)));
+        sleep(Duration::from_secs(seconds)).await;
+        network.heal_all();
+        sleep(Duration::from_secs(30)).await;
+        for agent in &agents {
+            let names = (1..=5).map(|number| format!("n{number}")).collect();
+            let contacts = agent.contacts(names).await.expect("a running agent");
+            let failure = contacts.into_iter().find_map(|it| it.stream?.failure);
+            assert_eq!(failure, None, "{} after an outage of {seconds} s", agent.name());
+        }
+    }
+}
