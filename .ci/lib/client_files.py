@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from pathlib import Path
 
 TASKS = Path(__file__).parents[2] / "docs/tasks"
 
 
-def configuration(file: str) -> str:
+def configuration(file: str, pages: Sequence[str] = ("load-balancers.md", "services.md")) -> str:
     """Returns the block of code that begins with the comment `# FILE`."""
-    text = (TASKS / "load-balancers.md").read_text() + (TASKS / "services.md").read_text()
+    text = "".join((TASKS / page).read_text() for page in pages)
     block = re.search(rf"^# {re.escape(file)}\n.*?(?=^```)", text, re.MULTILINE | re.DOTALL)
     assert block, f"the manual has no {file}"
     return block[0]

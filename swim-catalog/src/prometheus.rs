@@ -1,11 +1,11 @@
 //! Targets for Prometheus, in the format of its `http_sd_configs`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::net::SocketAddr;
 
 use serde::Serialize;
-use swim_cluster::Members;
+use swim_cluster::{MemberState, MemberView, Members};
 
 use crate::instance::{Instance, InstanceInfo};
 use crate::status::Status;
@@ -71,10 +71,31 @@ impl Target {
 
     /// Returns the targets of the live members, whose HTTP APIs have this port.
     pub fn of_members(members: &Members, port: u16) -> Vec<Self> {
-        let target = |member: &swim_cluster::MemberView| {
-            let address = SocketAddr::new(member.address().ip(), port);
-            Self::new(address, &[("member", member.name())], &member.to_info().metadata)
-        };
-        members.views().live().map(target).collect()
+        members.views().live().map(|it| Self::of_member(it, port)).collect()
+    }
+
+    /// Returns those of the live, dead and `missing` members. A successor at the same IP address
+    /// replaces an absent member, whose labels would otherwise go to the successor's metrics.
+    #[doc(hidden)]
+    pub fn of_expected_members(
+        members: &Members,
+        missing: &[(String, SocketAddr)],
+        port: u16,
+    ) -> Vec<Self> {
+        let views = members.views();
+        let dead = views.iter().filter(|it| it.state() == MemberState::Dead).chain(views.failed());
+        let missing = missing.iter().map(|(name, address)| {
+            Self::new(SocketAddr::new(address.ip(), port), &[("member", name)], &BTreeMap::new())
+        });
+        let mut all = Self::of_members(members, port);
+        let mut taken = BTreeSet::from_iter(all.iter().map(|it| it.targets.clone()));
+        let absent = dead.map(|it| Self::of_member(it, port)).chain(missing);
+        all.extend(absent.filter(|it| taken.insert(it.targets.clone())));
+        all
+    }
+
+    fn of_member(member: &MemberView, port: u16) -> Self {
+        let address = SocketAddr::new(member.address().ip(), port);
+        Self::new(address, &[("member", member.name())], &member.to_info().metadata)
     }
 }

@@ -204,6 +204,9 @@ pub(crate) struct Targets {
     /// Whether the targets are the agents instead of the services.
     #[serde(default)]
     agents: bool,
+    /// With `agents`, whether dead and missing members are targets too.
+    #[serde(default)]
+    absent: bool,
     /// With `agents`, the port of their HTTP APIs. The default is this agent's port.
     port: Option<u16>,
 }
@@ -417,6 +420,7 @@ pub(crate) fn describe_targets() -> Operation {
         .query::<Targets>()
         .json::<Vec<Target>>("The targets, in the format of `http_sd_configs`.")
         .error(400, "`agents` is set together with `service` or `all`, or `port` without it.")
+        .error(400, "`absent` is set without `agents`.")
         .error(400, "`agents` is set without `port`, and this API listens on a Unix socket.")
         .error(503, "The agent has not joined, or has not fetched the services of the others yet.")
         .error(503, "The agent awaits members after its restart, or has left.")
@@ -425,11 +429,13 @@ pub(crate) fn describe_targets() -> Operation {
 /// Responds in the format of Prometheus's `http_sd`. After an error, Prometheus keeps its targets.
 pub(crate) async fn targets(
     State(admin): Shared,
-    Parameters(Targets { service, all, agents, port }): Parameters<Targets>,
+    Parameters(Targets { service, all, agents, absent, port }): Parameters<Targets>,
 ) -> Result<Response, ApiError> {
     let catalog = catalog(&admin)?.clone();
-    if if agents { service.is_some() || all } else { port.is_some() } {
-        return Err(ApiError::bad_request("expected service and all, or agents and port"));
+    if if agents { service.is_some() || all } else { port.is_some() || absent } {
+        return Err(ApiError::bad_request(
+            "expected service and all, or agents and port and absent",
+        ));
     }
     let (error, members) = (catalog.error_of_lists(), admin.node.members());
     if let Some(error) = error {
@@ -443,6 +449,10 @@ pub(crate) async fn targets(
         let port = port.or(own.map(|address| address.port()));
         let port =
             port.ok_or_else(|| ApiError::bad_request("port: this agent has none, so set it"))?;
+        if absent {
+            let (missing, members) = admin.node.all_missing().await?;
+            return large_json(move || Target::of_expected_members(&members, &missing, port)).await;
+        }
         return large_json(move || Target::of_members(&members, port)).await;
     }
     let selected = catalog.listings(service.as_deref()).filter(move |it| all || it.is_healthy());

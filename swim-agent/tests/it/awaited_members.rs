@@ -50,3 +50,36 @@ fn nothing_is_removed_until_the_wait_ends() {
     assert!(events().contains("member-leave") && events().contains("service gone"), "{}", events());
     assert_eq!(get(&agent, "/v1/sd/prometheus").0, 200);
 }
+
+#[test]
+fn dead_and_missing_members_stay_targets() {
+    if !crate::common::skip::has_loopback_hosts() {
+        return;
+    }
+    let data = directory("absent-targets");
+    let args = ["--data-dir", data.to_str().unwrap()];
+    let join = |name, ip, seed: &Agent| {
+        let address = seed.json(&["info"])["address"].as_str().unwrap().to_owned();
+        Agent::start(name, &["--bind", &format!("127.0.0.{ip}:0"), "--join", &address])
+    };
+    let first_run = Agent::start("a", &args);
+    let missing = join("missing", 2, &first_run);
+    until("it is stored", || state::read(&data).unwrap().members.len() == 1);
+    drop((first_run, missing));
+
+    let agent = Agent::start("a", &args);
+    let [dead, replaced, _successor] =
+        [("dead", 3), ("replaced", 4), ("successor", 4)].map(|(name, ip)| join(name, ip, &agent));
+    agent.until_states("a:alive dead:alive replaced:alive successor:alive");
+    drop((dead, replaced));
+    agent.until_states("a:alive dead:dead replaced:dead successor:alive");
+    until("there are lists", || get(&agent, "/v1/sd/prometheus").0 == 200);
+    let names = |query| {
+        let targets = agent.get(&format!("/v1/sd/prometheus?{query}"));
+        let all = targets.as_array().unwrap().iter();
+        Vec::from_iter(all.map(|it| it["labels"]["__meta_swim_member"].clone()))
+    };
+    assert_eq!(names("agents=true"), ["a", "successor"]);
+    assert_eq!(names("agents=true&absent=true"), ["a", "successor", "dead", "missing"]);
+    assert_eq!(get(&agent, "/v1/sd/prometheus?absent=true").0, 400);
+}

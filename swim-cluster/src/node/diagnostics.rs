@@ -68,6 +68,14 @@ impl Node {
         self.call(move |core, _| core.missing(&name)).await
     }
 
+    /// Returns all such members with their last addresses, and the snapshot of the same moment.
+    #[doc(hidden)]
+    pub async fn all_missing(
+        &self,
+    ) -> Result<(Vec<(String, SocketAddr)>, crate::Members), Stopped> {
+        self.call(|core, _| (core.all_missing(), core.members().clone())).await
+    }
+
     /// Returns the latest suspicions, deaths, name conflicts and removals of all members, and all
     /// events of this node. Returns at most `most` incidents, the latest first. O(4,096).
     ///

@@ -128,6 +128,12 @@ impl NodeCore {
         self.env.unlisted.unseen_address(name)
     }
 
+    /// Returns all such members with their last addresses.
+    #[doc(hidden)]
+    pub fn all_missing(&self) -> Vec<(String, SocketAddr)> {
+        self.env.unlisted.unseen_addresses()
+    }
+
     /// Returns what this node may lack of the members that it remembers. O(1).
     #[doc(hidden)]
     pub fn former(&self) -> Former {

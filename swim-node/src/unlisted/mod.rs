@@ -312,6 +312,12 @@ impl Unlisted {
         matches!(entry.absence, Absence::Awaited | Absence::Missing).then_some(entry.address)
     }
 
+    pub(crate) fn unseen_addresses(&self) -> Vec<(String, SocketAddr)> {
+        let names = [Absence::Awaited, Absence::Missing].map(|it| self.table.oldest(it));
+        let with_address = |name: &str| Some((name.to_owned(), self.unseen_address(name)?));
+        names.into_iter().flatten().filter_map(|(_, name)| with_address(name)).collect()
+    }
+
     pub(crate) fn unseen(&self) -> Missing {
         self.summary(&[Absence::Awaited, Absence::Missing])
     }
