@@ -173,6 +173,10 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// [seeds](Self::join) on other hosts port 7946 of the address from which the node reaches
     /// them. Port 0 picks a free port, and 0.0.0.0 or `[::]` binds all addresses of the host.
     /// Ignored with a custom [`transport`](Self::transport), which is already bound.
+    ///
+    /// An address that the node chooses is provisional until a member on another host has reached
+    /// it there. Until then the node follows the route to its seeds, so it may start before its
+    /// network. It moves to a public address only for a public seed. A specific IP never moves.
     pub fn bind(mut self, address: SocketAddr) -> Self {
         self.settings.bind = Some(address);
         self
@@ -181,6 +185,9 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// Sets the address that other members send to, if it differs from the bound one (NAT,
     /// containers). Port 0 stands for the bound port. Default: the bound address, or for 0.0.0.0
     /// and `[::]` the address from which the node reaches its seeds.
+    ///
+    /// This does not change where the node listens, so a node without seeds also needs
+    /// [`bind`](Self::bind).
     pub fn advertise(mut self, address: SocketAddr) -> Self {
         self.settings.advertise = Some(address.to_string());
         self
@@ -351,7 +358,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
 
     /// Like [`bind_transport`](Self::bind_transport), for a transport on the addresses of this
     /// host. As with UDP and TCP, the node then notices when the host loses its address. If the
-    /// node has chosen the address, it calls `bind` again with the new one.
+    /// node has chosen the address, it calls `bind` again at each move.
     pub fn bind_host_transport<U: Transport, F>(
         self,
         bind: impl Fn(SocketAddr) -> F + Clone + Send + Sync + 'static,

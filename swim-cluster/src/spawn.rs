@@ -104,7 +104,19 @@ async fn start(
     config.address =
         address_to_advertise(settings.advertise.clone(), local_addr, &resolver, &found_seeds)
             .await?;
-    check_allowed(&config, "advertise", config.address)?;
+    if let Err(outside) = check_allowed(&config, "advertise", config.address) {
+        // The seeds were looked up only if the node chooses an address.
+        let follows_seeds = settings.rebind.is_some()
+            && settings.advertise.is_none()
+            && found_seeds.iter().any(advertised_address::may_be_elsewhere);
+        if !follows_seeds {
+            return Err(outside);
+        }
+        tracing::warn!(
+            setting = "bind,allow",
+            "waiting for another address of this host: {outside}"
+        );
+    }
     config.transport = Arc::clone(&bound.transport) as _;
     config.bound = Some(local_addr);
     config.host_name = host_name();
@@ -127,6 +139,8 @@ async fn start(
         is_bind_given: settings.bind.is_some(),
         advertise: settings.advertise,
         seeds: seeds.subscribe(),
+        found_seeds,
+        allow: config.allow.clone(),
         resolver: resolver.clone(),
         discovery: settings.discovery,
         rebind,
@@ -160,6 +174,7 @@ async fn start(
     let core = context.span().in_scope(|| {
         let (address, cluster) = (config.address, &config.cluster);
         tracing::info!(%address, bound = %local_addr, cluster, "agent started");
+        warn_about_loopback(local_addr, address);
         NodeCore::new(config, driver::now()).map_err(SpawnError::from_start)
     })?;
     #[cfg(feature = "kv")]
@@ -196,6 +211,19 @@ fn configure(
         check_allowed(config, "join through", seed)?;
     }
     keyholder(config, settings.keys.take())
+}
+
+/// Warns if packets to the advertised address cannot arrive. It is no error, because a proxy on this
+/// host may forward them.
+fn warn_about_loopback(bound: SocketAddr, advertised: SocketAddr) {
+    let ip = bound.ip().to_canonical();
+    if ip.is_loopback() && ip != advertised.ip().to_canonical() {
+        tracing::warn!(
+            setting = "bind",
+            "this agent advertises {advertised} but listens only on {bound}, which other hosts \
+             cannot reach: set `bind` to an address of this host, or to 0.0.0.0"
+        );
+    }
 }
 
 /// Checks that the transport proves the name of the node, if it proves names at all.

@@ -46,11 +46,12 @@ settings! {
         /// Name of the cluster, 1 to 64 bytes. The agent drops packets of other clusters.
         cluster: String = value(text("NAME", values::cluster), "swim");
         /// Address on which the agent listens for other members, by UDP and TCP. The default port
-        /// is 7946, and port 0 takes a free one.
+        /// is 7946, and port 0 takes a free one. Without a specific IP, the agent follows the route
+        /// to its seeds until another host has reached it.
         bind: Option<SocketAddr> =
             optional(listener(DEFAULT_PORT), "127.0.0.1, or the address that reaches the seeds");
         /// Address to which other members send, as behind NAT: an IP address, an interface or a
-        /// host name, each with or without :PORT.
+        /// host name, each with or without :PORT. It does not change where the agent listens.
         advertise: Option<String> = optional(
             text("IP|IFACE|HOST", values::advertise),
             "the bound address, or an address of this host"

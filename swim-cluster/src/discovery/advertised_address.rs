@@ -53,11 +53,7 @@ pub(crate) fn choose_address(
 /// Without seeds on other hosts, it is a loopback address.
 pub(crate) fn default_bind_ip(seeds: &[Lookup]) -> Result<IpAddr, Shortage> {
     let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
-    let is_elsewhere = |seed: &Lookup| match &seed.addresses {
-        Ok(addresses) => addresses.iter().any(|seed| !seed.ip().to_canonical().is_loopback()),
-        Err(_) => true,
-    };
-    if !seeds.iter().any(is_elsewhere) {
+    if !seeds.iter().any(may_be_elsewhere) {
         return Ok(loopback);
     }
     let seeds = known_addresses(seeds)?;
@@ -70,18 +66,30 @@ pub(crate) fn default_bind_ip(seeds: &[Lookup]) -> Result<IpAddr, Shortage> {
     Ok(outbound_ip(v4, &[])?.unwrap_or(loopback))
 }
 
-/// Returns the addresses of the seeds, as far as this node may advertise them or reach them. A name
-/// other than that of this host can lead to a virtual address, which moves between hosts. If it is
-/// on this host now, it is left out.
+/// Returns false if a seed has only loopback addresses.
+pub(crate) fn may_be_elsewhere(seed: &Lookup) -> bool {
+    match &seed.addresses {
+        Ok(addresses) => addresses.iter().any(|seed| !seed.ip().to_canonical().is_loopback()),
+        Err(_) => true,
+    }
+}
+
+/// Returns whether a seed can lead to a virtual address, which moves between hosts. Each name other
+/// than that of this host can.
+pub(super) fn may_be_virtual(seed: &str) -> bool {
+    match seed.parse() {
+        Ok(Seed::Address(_) | Seed::Scoped(..)) => false,
+        Ok(Seed::Host(host, _)) => !is_host_name(&host, &host_name().unwrap_or_default()),
+        _ => true,
+    }
+}
+
+/// Returns the addresses of the seeds, as far as this node may advertise them or reach them. An
+/// address that may be virtual is left out if it is on this host now.
 pub(crate) fn known_addresses(seeds: &[Lookup]) -> Result<Vec<SocketAddr>, Shortage> {
-    let own_name = host_name().unwrap_or_default();
     let mut known = Vec::new();
     for Lookup { seed, addresses, .. } in seeds {
-        let can_move = match seed.parse() {
-            Ok(Seed::Address(_) | Seed::Scoped(..)) => false,
-            Ok(Seed::Host(host, _)) => !is_host_name(&host, &own_name),
-            _ => true,
-        };
+        let can_move = may_be_virtual(seed);
         for &address in addresses.iter().flatten() {
             if !can_move || !is_local(address.ip().to_canonical())? {
                 known.push(address);
@@ -123,7 +131,7 @@ fn is_on_other_host(seed: &Lookup) -> bool {
 
 /// Returns a local address that other hosts can reach, of the family of `bound`. It is the source
 /// address of the route to a seed or to the Internet, or else that of any interface.
-fn outbound_ip(bound: IpAddr, seeds: &[SocketAddr]) -> Result<Option<IpAddr>, Shortage> {
+pub(super) fn outbound_ip(bound: IpAddr, seeds: &[SocketAddr]) -> Result<Option<IpAddr>, Shortage> {
     if let Some(source) = source_towards_seeds(bound, seeds)? {
         return Ok(Some(source));
     }
@@ -169,7 +177,7 @@ fn first_source(destinations: Vec<IpAddr>) -> Result<Option<IpAddr>, Shortage> {
 
 /// Returns an address of the interface that leads to a link-local seed. The route to the seed has
 /// only a link-local source.
-fn source_on_link(bound: IpAddr, seed: &SocketAddr) -> Result<Option<IpAddr>, Shortage> {
+pub(super) fn source_on_link(bound: IpAddr, seed: &SocketAddr) -> Result<Option<IpAddr>, Shortage> {
     let SocketAddr::V6(seed) = seed else { return Ok(None) };
     let local = interfaces()?.into_iter();
     let on_link = local.filter(|it| seed.scope_id() > 0 && it.index == Some(seed.scope_id()));
@@ -184,7 +192,7 @@ fn best_for(bound: IpAddr, ips: impl Iterator<Item = IpAddr>) -> Option<IpAddr> 
 
 /// Returns whether other hosts may reach this address. Link-local IPv6 addresses are useless
 /// without an interface name.
-fn is_reachable(ip: &IpAddr) -> bool {
+pub(super) fn is_reachable(ip: &IpAddr) -> bool {
     let local = match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
         IpAddr::V6(ip) => ip.is_unicast_link_local(),

@@ -1,5 +1,8 @@
 //! Notices when the host loses the address of the node, and finds a new one if the node may choose.
 //!
+//! An address that the node has chosen is provisional until a member on another host has reached it
+//! there. Until then the node follows the route to its seeds, and afterwards only a loss moves it.
+//!
 //! Only an address that the host had at the start is watched. An advertised address may belong to a
 //! NAT gateway. While the process is short of sockets, the last result holds.
 
@@ -9,13 +12,15 @@ use std::time::Duration;
 
 use swim_transport::internal::BoxFuture;
 use swim_transport::{BindError, Shortage};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 
 use crate::Members;
-use crate::discovery::advertised_address::{self, has_address};
+use crate::access::Subnet;
+use crate::discovery::advertised_address::{self, has_address, may_be_elsewhere};
 use crate::discovery::announcement::Discovery;
-use crate::discovery::{Announcement, Resolver};
+use crate::discovery::provisional_address::Choice;
+use crate::discovery::{Announcement, Lookup, Resolver};
 use crate::driver::BoundTransport;
 use crate::driver::input::{AddressChange, Input};
 
@@ -37,6 +42,9 @@ pub(crate) struct AddressWatch {
     pub(crate) is_bind_given: bool,
     pub(crate) advertise: Option<String>,
     pub(crate) seeds: watch::Receiver<Vec<String>>,
+    /// The lookups from which the first address was chosen.
+    pub(crate) found_seeds: Vec<Lookup>,
+    pub(crate) allow: Vec<Subnet>,
     pub(crate) resolver: Resolver,
     pub(crate) discovery: Discovery,
     pub(crate) rebind: Rebind,
@@ -44,6 +52,8 @@ pub(crate) struct AddressWatch {
 
 /// The results of the checks of an address so far.
 struct Findings {
+    /// The addresses of the seeds, while the address of the node is provisional.
+    followed_seeds: Option<watch::Receiver<Vec<Lookup>>>,
     /// Whether a check has ever found the address on this host.
     was_local: bool,
     is_lost: bool,
@@ -64,7 +74,13 @@ impl AddressWatch {
     /// Returns false if the address is fixed, or is none of the host's.
     pub(crate) fn is_needed(&self) -> bool {
         let ip = self.watched().ip();
-        !ip.to_canonical().is_loopback() && has_address(ip) != Ok(false)
+        self.starts_provisional()
+            || (!ip.to_canonical().is_loopback() && has_address(ip) != Ok(false))
+    }
+
+    /// Returns whether the node has chosen the watched address itself.
+    pub(crate) fn starts_provisional(&self) -> bool {
+        self.can_move() && !(self.bound.ip().is_unspecified() && self.advertise.is_some())
     }
 
     /// Returns false if the user has named the watched address.
@@ -74,9 +90,15 @@ impl AddressWatch {
         !is_advertised && (!self.is_bind_given || self.bound.ip().is_unspecified())
     }
 
-    /// Reports the changes of the address to the driver. Never returns.
-    pub(crate) async fn run(mut self, members: watch::Receiver<Members>, to: mpsc::Sender<Input>) {
+    /// Reports the changes of the address to the driver. Runs as long as the driver.
+    pub(crate) async fn run(
+        mut self,
+        followed_seeds: Option<watch::Receiver<Vec<Lookup>>>,
+        members: watch::Receiver<Members>,
+        to: mpsc::Sender<Input>,
+    ) {
         let mut found = Findings {
+            followed_seeds,
             was_local: has_address(self.watched().ip()) == Ok(true),
             is_lost: false,
             peers: None,
@@ -84,6 +106,13 @@ impl AddressWatch {
             last_error: String::new(),
         };
         loop {
+            // No check can move a node from loopback before it has a remote seed.
+            if self.bound.ip().is_loopback()
+                && let Some(seeds) = &mut found.followed_seeds
+                && seeds.wait_for(|seeds| seeds.iter().any(may_be_elsewhere)).await.is_err()
+            {
+                return;
+            }
             sleep(INTERVAL).await;
             if let Err(shortage) = self.check(&mut found, &members, &to).await {
                 self.resolver.shortages.note(shortage);
@@ -114,17 +143,11 @@ impl AddressWatch {
             let members = members.borrow().clone();
             found.peers = Some(self.peers(&members).await?);
         }
-        let Some(peers) = &mut found.peers else { return Ok(()) };
-        let mut routed = advertised_address::routed_ip(self.bound.ip(), peers)?;
-        if found.is_lost && routed.is_none() && found.last_lookup.elapsed() >= LOOKUP_INTERVAL {
-            // The members may have moved to another network too.
-            found.last_lookup = Instant::now();
-            let seeds = self.seed_addresses().await?;
-            routed = advertised_address::routed_ip(self.bound.ip(), &seeds)?;
-            if routed.is_some() {
-                *peers = seeds;
-            }
-        }
+        let routed = match self.choose_provisional(found, members, to).await? {
+            Some(ip) => Some(ip),
+            None if found.peers.is_some() => self.route_after_loss(found).await?,
+            None => return Ok(()),
+        };
         match self.follow(routed, found.is_lost).await {
             Ok(Some(change)) => {
                 found.is_lost = false;
@@ -137,6 +160,59 @@ impl AddressWatch {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Returns the best address while that of the node is provisional, and ends that state.
+    async fn choose_provisional(
+        &self,
+        found: &mut Findings,
+        members: &watch::Receiver<Members>,
+        to: &mpsc::Sender<Input>,
+    ) -> Result<Option<IpAddr>, Shortage> {
+        let Some(seeds) = &found.followed_seeds else { return Ok(None) };
+        let seeds = seeds.borrow().clone();
+        let is_final = !self.can_move() || self.ask_if_reached(to).await?;
+        let members = members.borrow().clone();
+        if is_final {
+            tracing::debug!("the address {} is no longer provisional", self.watched());
+            if found.peers.is_some() {
+                // The peers from the time of a loss could lead back to a former address.
+                found.peers = Some(self.peers(&members).await?).filter(|_| self.can_move());
+            }
+            found.followed_seeds = None;
+            return Ok(None);
+        }
+        let others = members.views().live().filter(|it| it.name() != members.local().name);
+        let others: Vec<_> = others.map(|member| member.address()).collect();
+        // Other members check only the advertised address.
+        let allow = if self.advertise.is_some() { &[][..] } else { &self.allow };
+        Choice { bound: self.bound.ip(), current: self.watched().ip(), allow }
+            .choose(&seeds, &others)
+    }
+
+    /// Returns whether a member on another host has reached the node since the last call.
+    async fn ask_if_reached(&self, to: &mpsc::Sender<Input>) -> Result<bool, Shortage> {
+        let (reply, member) = oneshot::channel();
+        let _ = to.send(Input::ReachedBy(reply)).await;
+        let Ok(Some(member)) = member.await else { return Ok(false) };
+        // A member that reaches a loopback address is on this host, whatever it advertises.
+        Ok(!self.advertised.ip().is_loopback() && !has_address(member.ip())?)
+    }
+
+    /// Returns the source address of the route to the peers from the time of the last loss.
+    async fn route_after_loss(&self, found: &mut Findings) -> Result<Option<IpAddr>, Shortage> {
+        let Some(peers) = &mut found.peers else { return Ok(None) };
+        let mut routed = advertised_address::routed_ip(self.bound.ip(), peers)?;
+        if found.is_lost && routed.is_none() && found.last_lookup.elapsed() >= LOOKUP_INTERVAL {
+            // The members may have moved to another network too.
+            found.last_lookup = Instant::now();
+            let seeds = self.seed_addresses().await?;
+            routed = advertised_address::routed_ip(self.bound.ip(), &seeds)?;
+            if routed.is_some() {
+                *peers = seeds;
+            }
+        }
+        Ok(routed)
     }
 
     fn log_turn(&self, is_lost: bool) {
@@ -194,7 +270,11 @@ impl AddressWatch {
         if bound != self.bound {
             transport = Some((self.rebind)(bound).await.map_err(|error| error.to_string())?);
         }
-        tracing::warn!("this agent has moved from {} to {advertised}", self.advertised);
+        if advertised == self.advertised {
+            tracing::warn!("this agent has moved from {} to {bound}", self.bound);
+        } else {
+            tracing::warn!("this agent has moved from {} to {advertised}", self.advertised);
+        }
         (self.bound, self.advertised) = (bound, advertised);
         Ok(Some(AddressChange::Moved { advertised, transport, announcement: self.announce() }))
     }

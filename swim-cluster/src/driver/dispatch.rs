@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::command::reply_with;
 use super::input::{AddressChange, Input};
+use super::seed_lookups::SeedLookups;
 use super::sources::Wake;
 use super::{BoundTransport, Command, Driver, late_state, now, query_router, request_router};
 use crate::diagnostics::info::Info;
@@ -77,8 +78,17 @@ impl Driver {
             Input::Link(id, input) => self.links.handle(core, id, input, now),
             Input::Matched(query, Ok(is_match)) => core.handle_match(now, *query, is_match),
             Input::Matched(query, Err(why)) => core.decline_query(now, &query, why),
-            Input::Resolved { found, is_last: true } => core.handle_lookup(now, found),
-            Input::Resolved { found, .. } => core.handle_partial_lookup(now, found),
+            Input::Resolved { found, is_last } => {
+                if let Some(lookups) = &self.seed_lookups {
+                    lookups.publish(&self.context.seeds.borrow(), &found);
+                }
+                if is_last {
+                    core.handle_lookup(now, found);
+                } else {
+                    core.handle_partial_lookup(now, found);
+                }
+            }
+            Input::ReachedBy(reply) => callers.reply(reply_with(reply, core.take_reached_by())),
             Input::Address(change) => self.handle_address(*change, now),
             Input::Panicked => self.stop_after_panic(),
         }
@@ -97,7 +107,11 @@ impl Driver {
                     self.transport.reset_connections();
                 }
                 (self.lost_addr, self.announcement) = (None, announcement);
-                self.core.set_address(now, advertised);
+                if self.seed_lookups.as_ref().is_some_and(SeedLookups::is_followed) {
+                    self.core.replace_provisional_address(now, advertised);
+                } else {
+                    self.core.set_address(now, advertised);
+                }
             }
         }
     }

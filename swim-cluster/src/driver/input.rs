@@ -45,6 +45,8 @@ pub(crate) enum Input {
         is_last: bool,
     },
     Address(Box<AddressChange>),
+    /// Asks for a member that has reached the advertised address since the last such question.
+    ReachedBy(oneshot::Sender<Option<SocketAddr>>),
     /// A task without which the node cannot work has panicked.
     Panicked,
 }

@@ -26,6 +26,7 @@ mod outputs;
 mod publisher;
 mod query_router;
 pub(crate) mod request_router;
+mod seed_lookups;
 mod sending;
 mod sources;
 mod streams;
@@ -63,6 +64,7 @@ use input::Input;
 use publisher::Publisher;
 use query_router::QueryRouter;
 use request_router::RequestRouter;
+use seed_lookups::SeedLookups;
 use sources::{Channels, DatagramReceiver, Sources};
 use streams::client::OutboundStreams;
 use streams::exchange::Exchange;
@@ -160,6 +162,8 @@ struct Driver {
     /// The node's address while the host does not have it. Nothing is sent then: streams would
     /// come from another address, and revive a member that nobody can reach.
     lost_addr: Option<SocketAddr>,
+    /// Set if the node has started with a provisional address.
+    seed_lookups: Option<SeedLookups>,
     /// The transport at the node's new address, until the driver receives from it.
     next_run: Option<Run>,
     /// Whether the driver handles no more input.
@@ -189,13 +193,17 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Comman
     let (runtime, span) = (context.runtime.clone(), context.span());
     let shortages = context.shortages.clone();
     let exchange = Arc::new(Exchange::new(Arc::clone(&meter), shortages, inputs.clone()));
-    if let Some(watch) = watch.filter(AddressWatch::is_needed) {
+    let mut seed_lookups = None;
+    if let Some(mut watch) = watch.filter(AddressWatch::is_needed) {
+        let found_seeds = std::mem::take(&mut watch.found_seeds);
+        seed_lookups = watch.starts_provisional().then(|| SeedLookups::new(found_seeds));
+        let followed = seed_lookups.as_ref().map(SeedLookups::subscribe);
         let (members, to) = (outputs.members.clone(), inputs.clone());
         let watching = async move {
             tokio::select! {
                 biased;
                 () = to.closed() => {}
-                () = watch.run(members, to.clone()) => {}
+                () = watch.run(followed, members, to.clone()) => {}
             }
         };
         spawn_essential(&context, inputs.clone(), watching);
@@ -219,6 +227,7 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Comman
         unsent: (0, 0),
         accept_retries: 0,
         lost_addr: None,
+        seed_lookups,
         next_run: None,
         is_over: false,
     };

@@ -216,6 +216,14 @@ impl Joiner {
         }
     }
 
+    /// Ends the backoff of the join, because its attempts came from a useless address. The next
+    /// lookup also shows whether this node is one of its seeds now.
+    pub(crate) fn restart(&mut self, env: &mut Env) {
+        let seeds = self.next_seeds.take().unwrap_or_else(|| self.seeds.configured().to_vec());
+        self.restart_with_seeds(env, seeds);
+        self.reachability.hasten(env.now);
+    }
+
     fn restart_with_seeds(&mut self, env: &mut Env, seeds: Vec<String>) {
         if self.seeds.lookups.is_resolving {
             self.next_seeds = Some(seeds);
@@ -406,6 +414,7 @@ impl Joiner {
         let address = env.protocol.local_record().address;
         self.seeds.own_address.advertised = address;
         self.calls.own_address.advertised = address;
+        self.reachability.reached_by = None;
         self.reachability.handle_open_port();
         if let Some(member) = reachability::other_member(env, address) {
             self.send_requests(env, Some(member));

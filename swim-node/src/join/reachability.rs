@@ -53,6 +53,8 @@ pub(crate) struct ReachabilityQuestion {
     /// The latest "no", and when it came.
     unreached: Option<(Unreached, Instant)>,
     last_logged: Option<Instant>,
+    /// A member that has reached the advertised address. Probes cost no lookup while it is set.
+    pub(crate) reached_by: Option<SocketAddr>,
     pub(crate) port: OwnPort,
 }
 
@@ -122,6 +124,10 @@ impl ReachabilityQuestion {
     /// Notes that the probe of the member `name` has arrived.
     #[inline]
     pub(crate) fn handle_ping(&mut self, env: &Env, name: &str) {
+        // Before the first "yes", a probe may go to the address of this node's last run.
+        if self.reached_by.is_none() && self.is_settled {
+            self.reached_by = env.live_address(name);
+        }
         if !self.port.is_open()
             && env.live_address(name).is_none_or(|member| self.port.record_ping(env, member))
         {
@@ -136,6 +142,12 @@ impl ReachabilityQuestion {
         {
             self.handle_reached(member);
         }
+    }
+
+    /// Brings an open question forward, because the answers so far were about another address.
+    pub(super) fn hasten(&mut self, now: Instant) {
+        self.pause = PAUSES[0];
+        self.next_question = self.next_question.map(|at| at.min(now + FAILURE_PAUSE));
     }
 
     /// Returns the member to ask, if the question is due.
@@ -265,6 +277,9 @@ impl ReachabilityQuestion {
     ) -> Option<String> {
         let now = env.now;
         let advertise_addr = env.protocol.local_record().address;
+        if answer == Reachability::Reached && listed_addr == advertise_addr {
+            self.reached_by = Some(from);
+        }
         if self.is_settled && !self.port.needs_question() {
             return None;
         }

@@ -55,8 +55,28 @@ impl NodeCore {
 
     /// Changes the advertised address, because the host has got another one.
     pub fn set_address(&mut self, now: Instant, address: SocketAddr) {
+        self.move_to(now, address, false);
+    }
+
+    /// Like [`set_address`](Self::set_address), for an address that no other host has reached. The
+    /// join through the seeds starts again.
+    #[doc(hidden)]
+    pub fn replace_provisional_address(&mut self, now: Instant, address: SocketAddr) {
+        self.move_to(now, address, true);
+    }
+
+    /// Returns one member that has reached the advertised address since the last call.
+    #[doc(hidden)]
+    pub fn take_reached_by(&mut self) -> Option<SocketAddr> {
+        self.joiner.reachability.reached_by.take()
+    }
+
+    fn move_to(&mut self, now: Instant, address: SocketAddr, restarts_join: bool) {
         self.input(now, |Self { env, joiner, .. }| {
             env.actions.extend(env.protocol.set_address(address));
+            if restarts_join {
+                joiner.restart(env);
+            }
             joiner.handle_new_address(env);
             env.links.outbound.reconnect_all(env.now);
             env.links.inbound.close_if(|_| true);
