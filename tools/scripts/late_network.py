@@ -1,0 +1,224 @@
+#!/usr/bin/env python3
+"""Starts agents before their network, and checks their addresses: late_network.py SWIM [CASE...]
+
+Each case has two hosts in network namespaces. The late one begins without an address.
+"""
+
+from __future__ import annotations
+
+import sys
+import tempfile
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
+from lab import LOOPBACK, Agent, Failure, Lab, Network, sandbox, seconds_until, wait
+
+PEER, LATE, BRIDGE, PUBLIC = "10.77.0.1", "10.77.0.2", "172.17.0.1", "203.0.113.7"
+LOCAL, WILDCARD = "127.0.0.1", "0.0.0.0:7946"
+# Seconds in which an agent checks its routes several times.
+QUIET = 3
+
+
+class Site:
+    """The agents `peer` and `late`, not started yet. Only `peer` has an address and `--bind`."""
+
+    def __init__(self, lab: Lab, network: Network) -> None:
+        bridge = f"lan{len(network.hosts)}"
+        self.lab = lab
+        self.peer = lab.agent("peer", host=network.host(PEER, bridge))
+        self.late = lab.agent("late", host=network.host(LATE, bridge))
+        self.late.bind = None
+        self.ip("address flush dev eth0")
+
+    def ip(self, *commands: str) -> None:
+        self.late.host.run("ip -batch -", "\n".join(commands) + "\n")
+
+    def add_dead_end(self, ip: str, is_default: bool = False) -> None:
+        """Gives the late host an interface that leads to no other host."""
+        self.ip("link add other up type veth peer name end", "link set end up")
+        self.ip(f"address add {ip}/24 dev other")
+        if is_default:
+            self.ip("route add default dev other")
+
+    def connect(self) -> None:
+        self.ip(f"address add {LATE}/16 dev eth0")
+
+    def address(self, seen_by: Agent) -> str | None:
+        member = seen_by.members().get("late")
+        return member["address"] if member and member["state"] == "alive" else None
+
+    def expect_stay(self, ip: str) -> None:
+        if seconds_until(lambda: self.address(self.late) != f"{ip}:7946", QUIET, 0.5) is not None:
+            raise Failure(f"the agent is at {self.address(self.late)}, not at {ip}")
+
+    def expect_member(self, ip: str = LATE) -> None:
+        wait(f"the peer lists {ip}", lambda: self.address(self.peer) == f"{ip}:7946", step=0.2)
+        self.late.wait_for("ready")
+
+    def join_late(self, first_ip: str, *flags: str) -> None:
+        self.peer.start()
+        self.late.start("--join", PEER, *flags)
+        self.expect_stay(first_ip)
+        self.connect()
+        self.expect_member()
+
+    def seed_late(self, *flags: str) -> None:
+        self.late.start(*flags)
+        self.connect()
+        self.late.wait_for("ready")
+        self.peer.start("--join", LATE)
+        self.expect_member()
+
+
+CASES: dict[str, Callable[[Site], None]] = {}
+
+
+def case(function: Callable[[Site], None]) -> None:
+    CASES[function.__name__] = function
+
+
+def add_name(name: str, ip: str) -> None:
+    with open("/etc/hosts", "a") as hosts:
+        hosts.write(f"{ip} {name}\n")
+
+
+@case
+def quic_leaves_loopback(site: Site) -> None:
+    for agent in (site.peer, site.late):
+        agent.flags += site.lab.quic_flags(agent.name)
+    site.join_late(LOCAL)
+
+
+@case
+def wildcard_leaves_bridge_after_each_boot(site: Site) -> None:
+    site.add_dead_end(BRIDGE)
+    site.late.bind = WILDCARD
+    site.late.flags += ["--data-dir", str(site.lab.folder / "data")]
+    site.join_late(BRIDGE)
+    site.ip("address flush dev eth0")
+    site.late.end()
+    site.late.start("--join", PEER)
+    site.connect()
+    site.expect_member()
+    site.expect_stay(LATE)
+
+
+@case
+def agent_waits_for_allowed_network(site: Site) -> None:
+    site.add_dead_end(PUBLIC, is_default=True)
+    site.join_late(PUBLIC, "--allow", "10.77.0.0/16")
+
+
+@case
+def socket_moves_to_advertised_address(site: Site) -> None:
+    site.join_late(LATE, "--advertise", LATE)
+    if "set `bind`" not in site.late.process.output():
+        raise Failure("no warning names `bind`")
+
+
+@case
+def private_seed_opens_no_public_port(site: Site) -> None:
+    site.late.start("--join", PEER)
+    site.add_dead_end(PUBLIC, is_default=True)
+    site.expect_stay(LOCAL)
+
+
+@case
+def lone_seed_takes_its_address(site: Site) -> None:
+    site.seed_late("--join", LATE)
+
+
+@case
+def lone_named_seed_takes_its_address(site: Site) -> None:
+    add_name("lone.test", LATE)
+    site.add_dead_end(PUBLIC, is_default=True)
+    site.seed_late("--join", "lone.test")
+
+
+@case
+def wildcard_without_seeds_leaves_bridge(site: Site) -> None:
+    site.add_dead_end(BRIDGE)
+    site.late.bind = WILDCARD
+    site.seed_late()
+
+
+@case
+def late_name_leads_to_ipv6(site: Site) -> None:
+    site.peer.host.run("ip address add fd00::1/64 dev eth0 nodad")
+    site.peer.bind = "[fd00::1]:7946"
+    site.peer.start()
+    site.late.start("--join", "seed.test")
+    site.ip("address add fd00::2/64 dev eth0")
+    site.expect_stay(LOCAL)
+    add_name("seed.test", "fd00::1")
+    site.expect_member("[fd00::2]")
+
+
+@case
+def local_member_settles_nothing(site: Site) -> None:
+    site.peer.start()
+    site.late.start("--join", PEER)
+    local = site.lab.agent("local", "--join", LOCAL, host=site.late.host)
+    local.bind = local.http = f"{LOCAL}:0"
+    local.start(until="ready")
+    site.expect_stay(LOCAL)
+    site.connect()
+    site.expect_member()
+
+
+@case
+def reached_address_moves_only_when_lost(site: Site) -> None:
+    site.join_late(LOCAL)
+    site.ip("address add 10.77.0.3/24 dev eth0")
+    site.expect_stay(LATE)
+    site.ip(f"address delete {LATE}/16 dev eth0")
+    site.expect_member("10.77.0.3")
+
+
+@case
+def given_address_stays(site: Site) -> None:
+    site.add_dead_end(BRIDGE)
+    site.late.bind = BRIDGE
+    site.late.start("--join", PEER)
+    site.connect()
+    site.expect_stay(BRIDGE)
+
+
+@case
+def loopback_stays_until_seeds_are_added(site: Site) -> None:
+    config = site.lab.secret_file("swim.toml", "")
+    site.peer.start()
+    site.late.start("--config", str(config))
+    site.connect()
+    site.expect_stay(LOCAL)
+    config.write_text(f'join = ["{PEER}"]')
+    site.late.swim("reload")
+    site.expect_member()
+
+
+def run(name: str, site: Site) -> bool:
+    try:
+        with site.lab, site.lab.logs_on_failure():
+            CASES[name](site)
+    except Failure as failure:
+        print(f"FAILED {name}: {failure}", flush=True)
+        return False
+    print(f"ok {name}", flush=True)
+    return True
+
+
+def main(swim: str, *chosen: str) -> None:
+    sandbox.isolate("mount")
+    names, network = chosen or tuple(CASES), Network()
+    with tempfile.NamedTemporaryFile() as hosts, ThreadPoolExecutor(5) as pool:
+        # In the sandbox only.
+        LOOPBACK.run(f"mount --bind {hosts.name} /etc/hosts")
+        results = list(pool.map(run, names, [Site(Lab(swim), network) for _ in names]))
+    sys.exit(0 if all(results) else 1)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
