@@ -213,8 +213,8 @@ fn configure(
     keyholder(config, settings.keys.take())
 }
 
-/// Warns if packets to the advertised address cannot arrive. It is no error, because a proxy on this
-/// host may forward them.
+/// Warns if packets to the advertised address cannot arrive. It is no error, because a proxy on
+/// this host may forward them.
 fn warn_about_loopback(bound: SocketAddr, advertised: SocketAddr) {
     let ip = bound.ip().to_canonical();
     if ip.is_loopback() && ip != advertised.ip().to_canonical() {

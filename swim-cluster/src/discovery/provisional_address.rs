@@ -15,7 +15,7 @@ use crate::discovery::advertised_address::{
 };
 use crate::discovery::host::{interfaces, source_towards};
 
-/// The reason for taking an address, the best one first. Numbers are positions in the list of seeds.
+/// The reason for taking an address, the best one first. Numbers are positions of seeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Reason {
     /// It is the source of the route to a seed that is a live member.
