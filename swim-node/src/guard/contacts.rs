@@ -37,14 +37,8 @@ struct AddressContact {
 pub(crate) struct LastStream {
     pub(crate) ended: Instant,
     pub(crate) failure: Option<String>,
-    /// Whether datagrams got no answer either.
-    pub(crate) is_fallback: bool,
-}
-
-impl AddressContact {
-    fn forget_failure(&mut self) {
-        self.last_stream.take_if(|it| it.failure.is_some());
-    }
+    /// Whether an outage explains the failure, and all others since the last success.
+    pub(crate) is_in_outage: bool,
 }
 
 impl Contacts {
@@ -82,28 +76,28 @@ impl Contacts {
     }
 
     /// Records that a stream worked, or why it failed.
-    pub(crate) fn record_stream(&mut self, to: SocketAddr, stream: LastStream) {
-        self.entry(&to).last_stream = Some(Box::new(stream));
+    pub(crate) fn record_stream(&mut self, to: SocketAddr, mut stream: LastStream) {
+        let last = &mut self.entry(&to).last_stream;
+        stream.is_in_outage &=
+            last.as_ref().is_none_or(|it| it.failure.is_none() || it.is_in_outage);
+        *last = Some(Box::new(stream));
     }
 
-    /// Drops the failure from an outage of the member at an address. With `None`, the outage was
-    /// this node's own, which takes O(n).
-    pub(crate) fn handle_return(&mut self, address: Option<SocketAddr>) {
-        match address {
-            Some(address) => self.get_mut(&address).into_iter().for_each(|it| it.forget_failure()),
-            None => self.by_address.iter_mut().for_each(|(_, it)| it.forget_failure()),
+    /// Removes a failure that was recorded before the member at this address restarted.
+    pub(crate) fn forget_failure(&mut self, address: &SocketAddr) {
+        if let Some(contact) = self.get_mut(address) {
+            contact.last_stream.take_if(|it| it.failure.is_some());
         }
     }
 
-    /// Drops the failure of a fallback if datagrams have arrived since. An outage of one path
-    /// causes no suspicion, so nothing else shows its end.
-    pub(crate) fn forget_outdated_fallback(&mut self, address: &SocketAddr) {
-        if let Some(contact) = self.get_mut(address)
-            && let Some(last) = &contact.last_stream
-            && last.is_fallback
-            && contact.last_datagram > Some(last.ended)
+    /// Removes the failure from an outage, if datagrams have arrived since.
+    pub(crate) fn forget_outage(&mut self, address: &SocketAddr) {
+        if let Some(AddressContact { last_stream: Some(last), last_datagram, .. }) =
+            self.get_mut(address)
+            && last.is_in_outage
+            && *last_datagram > Some(last.ended)
         {
-            contact.forget_failure();
+            self.forget_failure(address);
         }
     }
 
@@ -132,19 +126,25 @@ mod tests {
     use super::*;
 
     fn stream(failure: Option<&str>, ended: Instant) -> LastStream {
-        LastStream { ended, failure: failure.map(str::to_owned), is_fallback: false }
+        LastStream { ended, failure: failure.map(str::to_owned), is_in_outage: false }
     }
 
     #[test]
-    fn later_datagram_outdates_only_a_failed_fallback() {
+    fn end_of_an_outage_hides_no_firewall() {
         let (now, address) = (Instant::now(), SocketAddr::from(([127, 0, 0, 1], 1)));
-        for is_fallback in [false, true] {
+        for (in_outage, stays) in
+            [([true, true], false), ([false, true], true), ([true, false], true)]
+        {
             let mut contacts = Contacts::default();
-            contacts
-                .record_stream(address, LastStream { is_fallback, ..stream(Some("refused"), now) });
+            for is_in_outage in in_outage {
+                contacts.record_stream(
+                    address,
+                    LastStream { is_in_outage, ..stream(Some("refused"), now) },
+                );
+            }
             contacts.record_datagram(&address, now + std::time::Duration::from_secs(1));
-            contacts.forget_outdated_fallback(&address);
-            assert_eq!(contacts.of(&address, now).stream.is_none(), is_fallback);
+            contacts.forget_outage(&address);
+            assert_eq!(contacts.of(&address, now).stream.is_some(), stays, "{in_outage:?}");
         }
     }
 
@@ -155,7 +155,7 @@ mod tests {
         let [down, up] = [1, 2].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
         contacts.record_stream(down, stream(Some("refused"), now));
         contacts.record_stream(up, stream(None, now));
-        [down, up].iter().for_each(|at| contacts.handle_return(Some(*at)));
+        [down, up].iter().for_each(|at| contacts.forget_failure(at));
         assert_eq!(contacts.of(&down, now).stream, None);
         assert!(contacts.of(&up, now).stream.is_some_and(|stream| stream.failure.is_none()));
     }

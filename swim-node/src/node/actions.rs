@@ -179,11 +179,11 @@ impl NodeCore {
         self.joiner.handle_member_event(&event, self.env.now);
         let has_joined = event.kind == EventKind::Joined || event.reason == Reason::Restarted;
         if has_joined {
+            self.guard.contacts.forget_failure(&event.address);
             self.guard.namesakes.forget(&event.address);
         }
         if has_joined || event.kind == EventKind::Refuted {
             let other = (event.member.as_str() != self.env.own_name()).then_some(event.address);
-            self.guard.contacts.handle_return(other);
             self.outbox.streams.handle_return(other);
         }
         let is_new_run =

@@ -89,7 +89,7 @@ impl NodeCore {
     pub fn contact(&mut self, now: Instant, id: &MemberId) -> Contact {
         let member = self.env.protocol.record(id.as_str());
         if let Some(alive) = member.filter(|it| it.state == MemberState::Alive) {
-            self.guard.contacts.forget_outdated_fallback(&alive.address);
+            self.guard.contacts.forget_outage(&alive.address);
         }
         let contact = member.map(|member| self.guard.contacts.of(&member.address, now));
         Contact {

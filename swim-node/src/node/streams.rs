@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use bytes::BytesMut;
+use swim_core::MemberState;
 
 use super::NodeCore;
 use crate::encryption::Carrier;
@@ -153,13 +154,16 @@ impl NodeCore {
         if failure.is_some() && !is_refused {
             self.renewal.after_failed_stream(env);
         }
-        if failure.is_none() || !stream.has_met_outage {
-            let (failure, is_fallback) =
-                (failure.map(|it| it.reason.why), stream.purpose.is_fallback());
-            guard
-                .contacts
-                .record_stream(stream.to, LastStream { ended: env.now, failure, is_fallback });
-        }
+        let is_alive =
+            env.protocol.record_at(&stream.to).is_some_and(|it| it.state == MemberState::Alive);
+        let is_in_outage = !is_alive
+            || view.members().is_isolated()
+            || stream.has_met_outage
+            || stream.purpose.is_fallback();
+        let failure = failure.map(|it| it.reason.why);
+        guard
+            .contacts
+            .record_stream(stream.to, LastStream { ended: env.now, failure, is_in_outage });
         self.tidy_contacts();
     }
 
