@@ -78,6 +78,7 @@ ERRORS = {
     "/v1/sd/prometheus": [
         # A rule across parameters.
         r"expected service and all, or agents and port",
+        r"absent: it needs agents",
     ],
 }
 

@@ -432,10 +432,11 @@ pub(crate) async fn targets(
     Parameters(Targets { service, all, agents, absent, port }): Parameters<Targets>,
 ) -> Result<Response, ApiError> {
     let catalog = catalog(&admin)?.clone();
-    if if agents { service.is_some() || all } else { port.is_some() || absent } {
-        return Err(ApiError::bad_request(
-            "expected service and all, or agents and port and absent",
-        ));
+    if if agents { service.is_some() || all } else { port.is_some() } {
+        return Err(ApiError::bad_request("expected service and all, or agents and port"));
+    }
+    if absent && !agents {
+        return Err(ApiError::bad_request("absent: it needs agents to be true"));
     }
     let (error, members) = (catalog.error_of_lists(), admin.node.members());
     if let Some(error) = error {
