@@ -253,7 +253,13 @@ impl ReachabilityQuestion {
         {
             self.handle_no_answer(env, member);
         }
-        let Some(member) = self.start_question(env.now) else { return };
+        let Some(mut member) = self.start_question(env.now) else { return };
+        // The member may have moved, and the address of its bridge then leads to this node itself.
+        if !self.is_settled && self.seed != Some(member) && !has_live_member(&env.protocol, &member)
+        {
+            member = other_member(env, member).or(self.seed).unwrap_or(member);
+            self.member = Some(member);
+        }
         // The answer comes before the ack, because messages are handled in their order.
         outbox.send_by_stream(member, question(&env.protocol));
         outbox.send_by_stream(member, Kind::Ping(Seq::Reachability, "?").write());
