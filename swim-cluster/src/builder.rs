@@ -176,7 +176,8 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     ///
     /// An address that the node chooses is provisional until a member on another host has reached
     /// it there. Until then the node follows the route to its seeds, so it may start before its
-    /// network. It moves to a public address only for a public seed. A specific IP never moves.
+    /// network. Unless the host loses the address, the node moves to a public one only for a public
+    /// seed. A specific IP never moves.
     pub fn bind(mut self, address: SocketAddr) -> Self {
         self.settings.bind = Some(address);
         self

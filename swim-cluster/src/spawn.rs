@@ -92,10 +92,18 @@ async fn start(
         Some(bind) if !bind.ip().is_unspecified() || settings.advertise.is_some() => Vec::new(),
         _ => advertised_address::look_up_seeds(&config.seeds, &resolver).await,
     };
-    let bind = match settings.bind {
+    let mut bind = match settings.bind {
         Some(bind) => bind,
         None => (advertised_address::default_bind_ip(&found_seeds)?, DEFAULT_PORT).into(),
     };
+    let can_wait_on_loopback = settings.rebind.is_some()
+        && settings.bind.is_none()
+        && settings.advertise.is_none()
+        && found_seeds.iter().any(advertised_address::may_be_elsewhere);
+    if can_wait_on_loopback && let Err(outside) = check_allowed(&config, "advertise", bind) {
+        tracing::warn!(setting = "bind,allow", "waiting for another address: {outside}");
+        bind.set_ip(std::net::Ipv4Addr::LOCALHOST.into());
+    }
     // A runtime without I/O panics.
     let bound = catch_future(async { make_transport(bind).await }).await;
     let bound = bound.ok_or(SpawnError::NoRuntime)??;
@@ -104,18 +112,8 @@ async fn start(
     config.address =
         address_to_advertise(settings.advertise.clone(), local_addr, &resolver, &found_seeds)
             .await?;
-    if let Err(outside) = check_allowed(&config, "advertise", config.address) {
-        // The seeds were looked up only if the node chooses an address.
-        let follows_seeds = settings.rebind.is_some()
-            && settings.advertise.is_none()
-            && found_seeds.iter().any(advertised_address::may_be_elsewhere);
-        if !follows_seeds {
-            return Err(outside);
-        }
-        tracing::warn!(
-            setting = "bind,allow",
-            "waiting for another address of this host: {outside}"
-        );
+    if !can_wait_on_loopback {
+        check_allowed(&config, "advertise", config.address)?;
     }
     config.transport = Arc::clone(&bound.transport) as _;
     config.bound = Some(local_addr);

@@ -109,7 +109,7 @@ def wildcard_leaves_bridge_after_each_boot(site: Site) -> None:
 @case
 def agent_waits_for_allowed_network(site: Site) -> None:
     site.add_dead_end(PUBLIC, is_default=True)
-    site.join_late(PUBLIC, "--allow", "10.77.0.0/16")
+    site.join_late(LOCAL, "--allow", "10.77.0.0/16")
 
 
 @case
@@ -143,6 +143,44 @@ def wildcard_without_seeds_leaves_bridge(site: Site) -> None:
     site.add_dead_end(BRIDGE)
     site.late.bind = WILDCARD
     site.seed_late()
+
+
+@case
+def wildcard_returns_to_its_public_address(site: Site) -> None:
+    site.add_dead_end(PUBLIC, is_default=True)
+    site.connect()
+    site.late.bind = WILDCARD
+    site.late.start()
+    for device, ip in (("eth0", LATE), ("other", PUBLIC)):
+        site.ip(f"route replace default dev {device}")
+        wait(f"the agent is at {ip}", lambda: site.address(site.late) == f"{ip}:7946", step=0.2)
+
+
+@case
+def dummy_address_is_not_taken(site: Site) -> None:
+    site.ip("address add 192.0.2.53/32 dev eth0")
+    site.join_late(LOCAL)
+
+
+@case
+def dead_seed_hides_no_near_one(site: Site) -> None:
+    site.add_dead_end("192.168.5.2", is_default=True)
+    site.late.flags += ["--join", "10.7.0.1"]
+    site.join_late("192.168.5.2")
+
+
+@case
+def both_hosts_leave_the_same_bridge(site: Site) -> None:
+    agents = {PEER: site.peer, LATE: site.late}
+    for agent in agents.values():
+        agent.host.run("ip address flush dev eth0")
+        agent.host.run(f"ip address add {BRIDGE}/32 dev eth0")
+        agent.bind = WILDCARD
+        agent.start("--join", f"{PEER},{LATE}")
+    for ip, agent in agents.items():
+        agent.host.run(f"ip address add {ip}/16 dev eth0")
+    site.expect_member()
+    site.peer.wait_for("ready")
 
 
 @case

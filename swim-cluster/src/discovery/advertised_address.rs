@@ -144,7 +144,9 @@ pub(super) fn outbound_ip(bound: IpAddr, seeds: &[SocketAddr]) -> Result<Option<
     if let Some(routed) = first_source(destinations)? {
         return Ok(Some(routed));
     }
-    Ok(best_for(bound, interfaces()?.iter().map(Interface::ip)))
+    // Dummy interfaces have such addresses, as in the manual's recipe for systemd-resolved.
+    let is_dummy = |it: &Interface| matches!(&it.addr, if_addrs::IfAddr::V4(own) if own.ip.is_documentation() && own.prefixlen == 32);
+    Ok(best_for(bound, interfaces()?.iter().filter(|it| !is_dummy(it)).map(Interface::ip)))
 }
 
 /// Returns the source address of the route to the first seed on another host. If there is none, a

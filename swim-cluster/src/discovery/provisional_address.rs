@@ -20,6 +20,8 @@ use crate::discovery::host::{interfaces, source_towards};
 enum Reason {
     /// It is the source of the route to a seed that is a live member.
     LiveSeed,
+    /// It is in the network of a seed. A default route also leads to seeds that are gone.
+    NearSeed(usize),
     /// It is the source of the route to another seed.
     Seed(usize),
     /// A seed leads to this host.
@@ -43,6 +45,8 @@ struct Candidate {
 pub(crate) struct Choice<'a> {
     pub(crate) bound: IpAddr,
     pub(crate) current: IpAddr,
+    /// The address of the start. A node without seeds may return to it even if it is public.
+    pub(crate) first: IpAddr,
     /// The networks that the address must be in, unless there are none.
     pub(crate) allow: &'a [Subnet],
 }
@@ -79,6 +83,9 @@ impl Choice<'_> {
                     _ if ip.is_loopback() => {}
                     None if members.contains(address) => {
                         add(self.source(address)?, Reason::LiveSeed, Some(ip));
+                    }
+                    None if local.iter().any(|it| is_in_network(it, ip)) => {
+                        add(self.source(address)?, Reason::NearSeed(position), Some(ip));
                     }
                     None => add(self.source(address)?, Reason::Seed(position), Some(ip)),
                     Some(interface) if may_be_virtual(&lookup.seed) => {
@@ -124,6 +131,7 @@ impl Choice<'_> {
         let prefers_v6 = self.bound.is_unspecified() && self.bound.is_ipv6();
         let rank = |it: &Candidate| {
             let (kind, position) = match it.reason {
+                Reason::NearSeed(position) => (Reason::NearSeed(0), position),
                 Reason::Seed(position) => (Reason::Seed(0), position),
                 Reason::OwnSeed(position) => (Reason::OwnSeed(0), position),
                 reason => (reason, 0),
@@ -137,8 +145,16 @@ impl Choice<'_> {
         let needs_v4 = self.bound.is_unspecified() && self.bound.is_ipv4();
         is_reachable(&ip)
             && (ip.is_ipv4() || !needs_v4)
-            && (!is_public(ip) || seed.is_some_and(is_public))
+            && (!is_public(ip) || seed.map_or(ip == self.first, is_public))
             && (self.allow.is_empty() || self.allow.iter().any(|network| network.contains(ip)))
+    }
+}
+
+fn is_in_network(interface: &Interface, ip: IpAddr) -> bool {
+    match (&interface.addr, ip) {
+        (IfAddr::V4(own), IpAddr::V4(ip)) => own.ip & own.netmask == ip & own.netmask,
+        (IfAddr::V6(own), IpAddr::V6(ip)) => own.ip & own.netmask == ip & own.netmask,
+        _ => false,
     }
 }
 
@@ -161,7 +177,7 @@ mod tests {
     }
 
     fn bound_to(bound: &str) -> Choice<'static> {
-        Choice { bound: ip(bound), current: ip(bound), allow: &[] }
+        Choice { bound: ip(bound), current: ip(bound), first: ip(bound), allow: &[] }
     }
 
     fn route(source: &str, seed: &str, position: usize) -> Candidate {

@@ -54,6 +54,7 @@ pub(crate) struct AddressWatch {
 struct Findings {
     /// The addresses of the seeds, while the address of the node is provisional.
     followed_seeds: Option<watch::Receiver<Vec<Lookup>>>,
+    first_ip: IpAddr,
     /// Whether a check has ever found the address on this host.
     was_local: bool,
     is_lost: bool,
@@ -99,6 +100,7 @@ impl AddressWatch {
     ) {
         let mut found = Findings {
             followed_seeds,
+            first_ip: self.watched().ip(),
             was_local: has_address(self.watched().ip()) == Ok(true),
             is_lost: false,
             peers: None,
@@ -186,8 +188,13 @@ impl AddressWatch {
         let others: Vec<_> = others.map(|member| member.address()).collect();
         // Other members check only the advertised address.
         let allow = if self.advertise.is_some() { &[][..] } else { &self.allow };
-        Choice { bound: self.bound.ip(), current: self.watched().ip(), allow }
-            .choose(&seeds, &others)
+        Choice {
+            bound: self.bound.ip(),
+            current: self.watched().ip(),
+            first: found.first_ip,
+            allow,
+        }
+        .choose(&seeds, &others)
     }
 
     /// Returns whether a member on another host has reached the node since the last call.
