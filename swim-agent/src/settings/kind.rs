@@ -1,6 +1,7 @@
 //! Kinds of values. A kind has one parser for flags, variables and the file.
 
 use std::ffi::OsStr;
+use std::fs::File;
 use std::io::ErrorKind;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -114,8 +115,17 @@ impl Form {
             ));
         }
         let path = home::expand(text).map_err(|why| invalid(&why))?;
-        match path.metadata() {
-            Err(error) if self.syntax == Syntax::File && error.kind() == ErrorKind::NotFound => {
+        if self.syntax != Syntax::File {
+            return Ok(path);
+        }
+        // Opening a pipe would block, or end its writer.
+        let access = path
+            .metadata()
+            .and_then(|it| if it.is_file() { File::open(&path).map(drop) } else { Ok(()) });
+        match access {
+            Err(error)
+                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) =>
+            {
                 Err((Severity::Unavailable, error.to_string()))
             }
             _ => Ok(path),
