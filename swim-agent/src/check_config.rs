@@ -1,6 +1,7 @@
 //! `swim check-config`: reads a configuration as a start would, and reports all errors.
 
 use std::ffi::OsString;
+use std::path::Path;
 
 use clap::ValueHint;
 use serde::Serialize;
@@ -42,6 +43,30 @@ struct CheckReport<'a> {
     warnings: Vec<String>,
 }
 
+/// Warns of a keyring that root can check, but that the agent probably cannot read. The agent's
+/// user is unknown here, so the owner of the directory stands for it.
+#[cfg(unix)]
+fn owner_warning(keyring: &Path) -> Option<String> {
+    use std::os::unix::fs::MetadataExt as _;
+
+    let directory = keyring.parent()?.join(".");
+    let (file, user) = (keyring.metadata().ok()?, directory.metadata().ok()?.uid());
+    let is_private = file.mode() & 0o044 == 0;
+    if user == 0 || user == file.uid() || !is_private {
+        return None;
+    }
+    let (keyring, directory) = (keyring.display(), directory.display());
+    Some(format!(
+        "keyring_file: an agent that runs as the owner of the directory cannot read this file; \
+         run `chown --reference={directory} {keyring}`"
+    ))
+}
+
+#[cfg(not(unix))]
+fn owner_warning(_keyring: &Path) -> Option<String> {
+    None
+}
+
 /// Checks the files and prints their errors.
 pub(crate) fn run(Args { mut files, format, mut flags }: Args) -> Result<(), Failure> {
     files.extend(flags.get("config").cloned());
@@ -49,7 +74,11 @@ pub(crate) fn run(Args { mut files, format, mut flags }: Args) -> Result<(), Fai
     let file = Vec::from_iter(flags.get("config").map(|path| path.to_string_lossy())).join(", ");
     let (mut errors, lines, warnings) =
         match settings::load(&flags.with_environment(), Scope::Start) {
-            Ok(loaded) => (Vec::new(), Vec::new(), loaded.warnings),
+            Ok(mut loaded) => {
+                let keyring = loaded.settings.keyring_file.as_ref().and_then(|it| it.0.file());
+                loaded.warnings.extend(keyring.and_then(owner_warning));
+                (Vec::new(), Vec::new(), loaded.warnings)
+            }
             Err(Rejected { report, .. }) => {
                 // The file may be meant for another day, or for an agent with further flags.
                 let is_error =

@@ -357,6 +357,27 @@ fn as_nobody(args: &[&str]) -> Option<Command> {
 }
 
 #[test]
+fn keyring_of_another_owner_gets_a_warning() {
+    let place = empty_dir("keyring-owner");
+    let config = write(&place, "swim.toml", b"", 0o600);
+    let keyring = format!("{}/keyring", place.display());
+    assert!(run(&["keygen", "--out", &keyring]).status.success());
+    let warns = || {
+        let output = run(&["check-config", &config, "--keyring-file", &keyring]);
+        assert!(output.status.success(), "{}", stderr(&output));
+        stderr(&output).contains("chown --reference")
+    };
+    assert!(!warns());
+    if std::os::unix::fs::chown(&place, Some(65533), None).is_err() {
+        skipped("only root can give a directory to another user");
+        return;
+    }
+    assert!(warns());
+    std::os::unix::fs::chown(&keyring, Some(65533), None).unwrap();
+    assert!(!warns());
+}
+
+#[test]
 fn permission_error_names_the_file() {
     // Other users may read this directory.
     let place = std::env::temp_dir().join(format!("swim-forbidden-{}", std::process::id()));
