@@ -13,7 +13,8 @@ ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 # The place in the package of each file of the archive.
 PLACES = {
     "swim": "usr/bin/swim",
-    "deploy/swim.toml": "etc/swim/swim.toml",
+    "deploy/swim.toml": "usr/share/swim/swim.toml",
+    "deploy/swim.sysusers": "usr/lib/sysusers.d/swim.conf",
     "deploy/swim.service": "lib/systemd/system/swim.service",
     "deploy/prometheus-rules.yaml": "usr/share/doc/swim/examples/prometheus-rules.yaml",
     "deploy/grafana.json": "usr/share/doc/swim/examples/grafana.json",
@@ -38,7 +39,7 @@ def build(root: Path, archive: Path, version: str, target: str, out: Path) -> No
     tree, templates = archive.with_name("debian"), root / "deploy/debian"
     for name, place in PLACES.items():
         write(tree / place, (archive / name).read_bytes(), is_program=name == "swim")
-    (tree / "etc/swim/conf.d").mkdir()
+    (tree / "etc/swim/conf.d").mkdir(parents=True)
     # systemd would prefer another program of that name in /usr/local/bin.
     unit = tree / PLACES["deploy/swim.service"]
     write(unit, re.sub(rb"(=-?)swim ", rb"\1/usr/bin/swim ", unit.read_bytes()))
@@ -57,7 +58,6 @@ def build(root: Path, archive: Path, version: str, target: str, out: Path) -> No
         size=sum(file.stat().st_size for file in tree.rglob("*")) // 1024,
     )
     write(tree / "DEBIAN/control", control.encode())
-    write(tree / "DEBIAN/conffiles", b"/etc/swim/swim.toml\n")
     for name in SCRIPTS:
         write(tree / "DEBIAN" / name, (templates / name).read_bytes(), is_program=True)
     # Every dpkg reads gzip. Debian 11 does not read zstd, which is the default on Ubuntu.
