@@ -2,7 +2,7 @@
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 debian=$target/tools/debian
 conda=$target/tools/clients/conda
-export PATH="$conda/bin:$debian/usr/sbin:$PATH:/usr/sbin:/sbin"
+export PATH="$conda/bin:$debian/usr/sbin:$PATH:/usr/sbin:/sbin:$debian/usr/bin"
 
 has() {
   local program

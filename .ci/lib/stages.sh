@@ -6,8 +6,8 @@
 
 default_stages=(sources test lints search budgets api faults compatibility tutorials)
 release_stages=(
-  simulations planted-faults clients older-releases platforms packages applications foreign-tests
-  arm slow-figures
+  simulations planted-faults clients older-releases platforms packages host applications
+  foreign-tests arm slow-figures
 )
 
 # The packages of `cargo test`, and the tools that need no other features.
@@ -171,6 +171,12 @@ stage_packages() {
   step tools/release/build --target "$system"
   step .ci/installed --built
   step .ci/packages --all
+}
+
+stage_host() {
+  build_programs
+  build_last_release
+  step .ci/host
 }
 
 stage_applications() {
