@@ -48,7 +48,9 @@ jobs:
           sudo apt-get update && sudo apt-get install --yes musl-tools
           rustup target add x86_64-unknown-linux-musl
       - if: matrix.stage == 'host'
-        run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring qemu-system-x86
+        run: |
+          sudo apt-get update
+          sudo apt-get install --yes debian-archive-keyring qemu-system-x86
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
