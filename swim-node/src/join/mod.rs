@@ -262,7 +262,7 @@ impl Joiner {
         let has_ended_call = self.calls.expire(env.now);
         // Requests are checked against the addresses that `rejoin` has when they are sent. So none
         // may be queued before it chooses the next ones.
-        if self.rejoin.handle_timeout(env, self.seeds.is_seed()) || has_ended_call {
+        if self.rejoin.handle_timeout(env, &self.seeds) || has_ended_call {
             self.send_requests(env, None);
         }
         let overdue = self.referrals.take_overdue(env.now);

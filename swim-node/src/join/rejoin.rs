@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use crate::clock::earliest;
 use crate::env::Env;
 use crate::join::has_live_member;
+use crate::join::seeds::SeedJoin;
 use crate::random::Random;
 use crate::stored::{Place, Standing};
 use crate::unlisted::Absence;
@@ -43,7 +44,7 @@ enum Scope {
     Everybody,
     /// An older process has done that, so only awaited and failed members are left.
     Expected,
-    /// Its seeds have led to a cluster whose oldest process it does not remember. It has moved.
+    /// It remembers neither its seeds nor the oldest process of their cluster. It has moved.
     Nobody,
 }
 
@@ -196,7 +197,7 @@ impl Rejoin {
     }
 
     /// Returns the scope in the cluster that this node has just found. O(n).
-    fn choose_scope(&self, env: &Env, is_seed: bool) -> Scope {
+    fn choose_scope(&self, env: &Env, seeds: &SeedJoin) -> Scope {
         let own = env.protocol.local_record().incarnation;
         let live = env.protocol.records().filter(|it| it.state.is_live());
         let older =
@@ -204,14 +205,14 @@ impl Rejoin {
         let Some(oldest) = older.iter().min_by_key(|it| it.incarnation) else {
             return Scope::Everybody;
         };
-        let is_oldest =
-            |it: &RememberedMember| it.name == oldest.id.as_str() || it.address == oldest.address;
+        let is_seed_or_oldest =
+            |it: &RememberedMember| seeds.has_address(&it.address) || it.name == oldest.id.as_str();
         // A single new seed may replace one that has gone. The others do not know its address yet.
         let has_gone = |it: &RememberedMember| {
             env.unlisted.absence(&it.name).is_some_and(|absence| absence != Absence::Awaited)
         };
         let is_replacement = older.len() == 1 && self.members.iter().any(has_gone);
-        if is_seed || is_replacement || self.members.iter().any(is_oldest) {
+        if seeds.is_seed() || is_replacement || self.members.iter().any(is_seed_or_oldest) {
             return Scope::Expected;
         }
         if env.unlisted.has_awaited() {
@@ -226,7 +227,7 @@ impl Rejoin {
     }
 
     /// Chooses the next remembered members, if an attempt is due, and returns whether it was.
-    pub(super) fn handle_timeout(&mut self, env: &mut Env, is_seed: bool) -> bool {
+    pub(super) fn handle_timeout(&mut self, env: &mut Env, seeds: &SeedJoin) -> bool {
         self.ready_delay_end.take_if(|end| *end <= env.now);
         if env.unlisted.take_last_attempt(env.now) && self.next_attempt.is_some() {
             let is_awaited = |name: &str| env.unlisted.absence(name) == Some(Absence::Awaited);
@@ -235,7 +236,7 @@ impl Rejoin {
         }
         let is_due = self.next_attempt.is_some_and(|at| at <= env.now);
         if is_due && self.scope.is_none() && !env.is_single_node {
-            self.scope = Some(self.choose_scope(env, is_seed));
+            self.scope = Some(self.choose_scope(env, seeds));
             if self.scope == Some(Scope::Nobody) {
                 // The next start remembers the new cluster too, and so cannot notice the move.
                 env.unlisted.store_awaited_as_missing();

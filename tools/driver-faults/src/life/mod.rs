@@ -22,6 +22,7 @@ const FIXED_SEEDS: &[u64] = &[
     10111, // A silent member delays the fetch from a peer that has restarted too.
     258,   // A host retires, and the peer that saw it restarts.
     644,   // A host moves to the second cluster, and restarts again during its wait.
+    21960, // A host returns to its own cluster, whose oldest process is new to it.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 8;
