@@ -21,8 +21,8 @@ pub(super) struct Keys<'a> {
     pub(super) members: &'a Members,
     pub(super) copies: Copies,
     pub(super) is_synced: bool,
-    /// Whether the node has waited for members, which may then have come after its fetch.
-    pub(super) has_waited: bool,
+    /// Whether members may have come too late for the fetch.
+    pub(super) has_latecomers: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -68,7 +68,7 @@ impl Keys<'_> {
         let has_older = others().any(|it| it.state() == MemberState::Alive && !is_joint(it));
         let is_silent = |it: &MemberView| it.state() == MemberState::Suspect && !has_older;
         let is_unsettled = |it: &MemberView| is_silent(it) || it.age() < PUBLISH_TIME;
-        (self.has_waited || others().any(|it| is_silent(it) || is_joint(it)))
+        (self.has_latecomers || others().any(|it| is_silent(it) || is_joint(it)))
             && others().any(|it| self.copies.of(it.name()).is_none() && is_unsettled(it))
     }
 }

@@ -42,6 +42,8 @@ pub(super) struct Tracker {
     /// The start of the node, if it had other members before.
     restarted: Option<Instant>,
     isolated: Option<Instant>,
+    /// The number of live members when the fetch began. It can miss the keys of later ones.
+    first_members: usize,
     /// When the error was written.
     explained: Instant,
     for_clients: KeyWait,
@@ -58,6 +60,7 @@ impl Tracker {
             progress: Progress { knowledge, error, is_synced: false, is_settled: false },
             restarted,
             isolated: None,
+            first_members: 0,
             explained: now,
             for_clients: wait.clone(),
             for_handlers: wait,
@@ -77,6 +80,9 @@ impl Tracker {
         // A node that has left is not ready, but knows as much as before.
         if !core.members().views().local().state().is_live() {
             return;
+        }
+        if self.first_members <= 1 {
+            self.first_members = core.members().live_count();
         }
         let has_joined = core.is_ready();
         let fetched = if has_joined { self.follow_keys(core, now) } else { Fetched::Nothing };
@@ -110,9 +116,10 @@ impl Tracker {
             (kv.is_synced(), kv.has_fetched_from_peer(), kv.copies().clone())
         });
         let Some((is_synced, has_one_peer, copies)) = fetch else { return Fetched::Nothing };
-        let (members, has_waited) =
-            (core.members(), self.progress.knowledge != Knowledge::Fetching);
-        let keys = Keys { members, copies, is_synced, has_waited };
+        let members = core.members();
+        let has_latecomers = self.progress.knowledge != Knowledge::Fetching
+            || members.live_count() > self.first_members;
+        let keys = Keys { members, copies, is_synced, has_latecomers };
         let lacks_members = match core.former() {
             Former::Late(_) => true,
             // A node that was cut off before its restart has given up the others in error.

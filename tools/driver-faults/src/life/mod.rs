@@ -23,6 +23,7 @@ const FIXED_SEEDS: &[u64] = &[
     258,   // A host retires, and the peer that saw it restarts.
     644,   // A host moves to the second cluster, and restarts again during its wait.
     21960, // A host returns to its own cluster, whose oldest process is new to it.
+    31224, // A restarted seed learns of a member during its fetch from another one.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 8;
