@@ -71,9 +71,9 @@ fn dead_and_missing_members_stay_targets() {
     let [dead, replaced, _successor] =
         [("dead", 3), ("replaced", 4), ("successor", 4)].map(|(name, ip)| join(name, ip, &agent));
     agent.until_states("a:alive dead:alive replaced:alive successor:alive");
+    until("there are lists", || get(&agent, "/v1/sd/prometheus").0 == 200);
     drop((dead, replaced));
     agent.until_states("a:alive dead:dead replaced:dead successor:alive");
-    until("there are lists", || get(&agent, "/v1/sd/prometheus").0 == 200);
     let names = |query| {
         let targets = agent.get(&format!("/v1/sd/prometheus?{query}"));
         let all = targets.as_array().unwrap().iter();
