@@ -4,7 +4,7 @@
 //! may follow. Therefore a failure is dropped when the outage that explains it has ended.
 
 use std::net::SocketAddr;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use hashbrown::HashTable;
 use swim_core::internal::TableHasher;
@@ -14,6 +14,8 @@ use crate::guard::rate_limit::{Bucket, Rate};
 
 /// Number of addresses without a member that are tolerated before a clean-up.
 const SLACK: usize = 64;
+/// Time from the first datagram after an outage until the refutation that shows its end.
+const RETURN_TIME: Duration = Duration::from_secs(5);
 
 /// The latest contacts with each address. They cost one hash lookup per datagram and about 100
 /// bytes per member.
@@ -39,6 +41,8 @@ pub(crate) struct LastStream {
     pub(crate) failure: Option<String>,
     /// Whether an outage explains the failure, and all others since the last success.
     pub(crate) is_in_outage: bool,
+    /// The first datagram after the first failure that no outage explains.
+    pub(crate) next_datagram: Option<Instant>,
 }
 
 impl Contacts {
@@ -72,14 +76,22 @@ impl Contacts {
     }
 
     pub(crate) fn record_datagram(&mut self, from: &SocketAddr, now: Instant) {
-        self.entry(from).last_datagram = Some(now);
+        let contact = self.entry(from);
+        contact.last_datagram = Some(now);
+        if let Some(last) = &mut contact.last_stream {
+            last.next_datagram.get_or_insert(now);
+        }
     }
 
     /// Records that a stream worked, or why it failed.
     pub(crate) fn record_stream(&mut self, to: SocketAddr, mut stream: LastStream) {
         let last = &mut self.entry(&to).last_stream;
-        stream.is_in_outage &=
-            last.as_ref().is_none_or(|it| it.failure.is_none() || it.is_in_outage);
+        if let Some(unexplained) =
+            last.as_ref().filter(|it| it.failure.is_some() && !it.is_in_outage)
+        {
+            stream.is_in_outage = false;
+            stream.next_datagram = unexplained.next_datagram;
+        }
         *last = Some(Box::new(stream));
     }
 
@@ -87,6 +99,20 @@ impl Contacts {
     pub(crate) fn forget_failure(&mut self, address: &SocketAddr) {
         if let Some(contact) = self.get_mut(address) {
             contact.last_stream.take_if(|it| it.failure.is_some());
+        }
+    }
+
+    /// Notes the end of an outage of the member at an address, or with `None` of this node, which
+    /// takes O(n). A stream can fail before anybody has noticed the outage.
+    pub(crate) fn handle_return(&mut self, address: Option<SocketAddr>, now: Instant) {
+        let explain = |contact: &mut AddressContact| {
+            if let Some(last) = &mut contact.last_stream {
+                last.is_in_outage |= last.next_datagram.is_none_or(|at| now - at < RETURN_TIME);
+            }
+        };
+        match address {
+            Some(address) => self.get_mut(&address).into_iter().for_each(explain),
+            None => self.by_address.iter_mut().for_each(|(_, contact)| explain(contact)),
         }
     }
 
@@ -126,7 +152,12 @@ mod tests {
     use super::*;
 
     fn stream(failure: Option<&str>, ended: Instant) -> LastStream {
-        LastStream { ended, failure: failure.map(str::to_owned), is_in_outage: false }
+        LastStream {
+            ended,
+            failure: failure.map(str::to_owned),
+            is_in_outage: false,
+            next_datagram: None,
+        }
     }
 
     #[test]
@@ -142,7 +173,8 @@ mod tests {
                     LastStream { is_in_outage, ..stream(Some("refused"), now) },
                 );
             }
-            contacts.record_datagram(&address, now + std::time::Duration::from_secs(1));
+            contacts.record_datagram(&address, now + Duration::from_secs(1));
+            contacts.handle_return(None, now + 2 * RETURN_TIME);
             contacts.forget_outage(&address);
             assert_eq!(contacts.of(&address, now).stream.is_some(), stays, "{in_outage:?}");
         }

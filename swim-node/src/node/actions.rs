@@ -184,6 +184,7 @@ impl NodeCore {
         }
         if has_joined || event.kind == EventKind::Refuted {
             let other = (event.member.as_str() != self.env.own_name()).then_some(event.address);
+            self.guard.contacts.handle_return(other, self.env.now);
             self.outbox.streams.handle_return(other);
         }
         let is_new_run =

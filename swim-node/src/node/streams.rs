@@ -161,9 +161,10 @@ impl NodeCore {
             || stream.has_met_outage
             || stream.purpose.is_fallback();
         let failure = failure.map(|it| it.reason.why);
-        guard
-            .contacts
-            .record_stream(stream.to, LastStream { ended: env.now, failure, is_in_outage });
+        guard.contacts.record_stream(
+            stream.to,
+            LastStream { ended: env.now, failure, is_in_outage, next_datagram: None },
+        );
         self.tidy_contacts();
     }
 
