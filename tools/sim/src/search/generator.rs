@@ -68,9 +68,10 @@ impl Space {
         let schedule = Schedule { cluster: Cluster::new(seed, members), steps: Vec::new() };
         let mut generator = Generator { rng, racks, schedule };
         generator.pick_settings();
-        match generator.rng.chance(0.15) {
-            true => generator.add_single_fault(),
-            false => generator.add_faults(),
+        match generator.rng.below(100) {
+            0..15 => generator.add_single_fault(),
+            15..20 => generator.add_loss_of_leader(),
+            _ => generator.add_faults(),
         }
         if self.has_work && generator.rng.chance(0.5) {
             (0..=generator.rng.below(8)).for_each(|_| generator.add_work());
@@ -187,6 +188,21 @@ impl Generator {
             }
         }
         step.others = &step.others - &step.hosts;
+        self.schedule.steps.push(step);
+    }
+
+    /// Takes the leader from a calm cluster, often for longer than the others may need to replace it.
+    fn add_loss_of_leader(&mut self) {
+        let family = self.rng.pick(&[Family::Cut, Family::Pause, Family::Restart, Family::Restart]);
+        let at = Time::ZERO + duration(self.between(20.0, 22.0));
+        let mut step = Step { at, others: Hosts::new(), ..self.fault(family) };
+        if self.rng.chance(0.6) {
+            step.hosts.clear();
+        }
+        step.hosts.insert(MemberIdx(0));
+        if self.rng.chance(0.6) {
+            step.lasts = Some(duration(self.pause() + self.between(15.0, 50.0)));
+        }
         self.schedule.steps.push(step);
     }
 

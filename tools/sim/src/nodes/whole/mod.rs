@@ -108,7 +108,8 @@ impl WholeNode {
         Self::with_origin(config, boot, Instant::now())
     }
 
-    fn with_origin(config: Config, boot: u32, origin: Instant) -> Self {
+    fn with_origin(mut config: Config, boot: u32, origin: Instant) -> Self {
+        config.monotonic_clock = Some(|| HOST_CLOCK.get());
         let me = member_at(config.address);
         let core = NodeCore::new(config, origin).expect("valid options");
         let (outbound, inbound) = (OpenStreams::new(boot), core.stream_queue());
@@ -260,7 +261,6 @@ fn config(
     let mut config = Config::new(name(me), address(me), UNIX_EPOCH + FIRST_TIME);
     config.options = options;
     config.secret = Some(u128::from(seed).to_le_bytes());
-    config.monotonic_clock = Some(|| HOST_CLOCK.get());
     if equipment.has_extensions {
         config.links = true;
         config.requests = true;

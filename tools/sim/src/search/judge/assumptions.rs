@@ -16,6 +16,8 @@ use crate::search::schedule::{Action, Proxy, Schedule, Step, Work};
 const ALL_MONITORS: u32 = 200;
 /// Time after a fault and the tolerated pause from which a cluster is calm again.
 const CALM: Duration = Duration::from_secs(60);
+/// Largest difference between the clocks of a calm cluster.
+pub(super) const MAX_SKEW: Duration = Duration::from_millis(500);
 /// Time after which all members have joined and watch each other.
 pub(super) const FORMED: Time = Time(10_000_000);
 /// Time after the close of a watch in which its watcher surely checks the crash.

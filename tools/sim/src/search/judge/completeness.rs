@@ -1,7 +1,7 @@
 //! A failed member is reported in time.
 //!
 //! A member that reaches only a minority may be the one that has failed. So its time starts when it
-//! reaches at least half of the hosts again. A bare majority can look the same, and has a second
+//! reaches at least half of the members again. A bare majority can look the same, and has a second
 //! pause.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use swim_core::{MemberIdx, MemberState, Reason, Time};
 
-use super::assumptions::only_fault;
+use super::assumptions::{MAX_SKEW, only_fault};
 use super::paths::Paths;
 use super::violation::{Kind, Violation};
 use crate::nodes::identity::member_named;
@@ -20,11 +20,11 @@ use crate::search::schedule::{Action, Ending};
 /// Time for a report beyond the tolerated pause, among any other faults.
 pub(super) const AMONG_FAULTS: Duration = Duration::from_secs(30);
 /// The same for a single failure in a calm cluster.
-const SILENT_HOST: Duration = Duration::from_secs(12);
+pub(super) const SILENT_HOST: Duration = Duration::from_secs(12);
 /// Time for the report of a single crash or leave in a calm cluster.
 const CRASH: Duration = Duration::from_secs(2);
-/// Largest difference between the clocks of a calm cluster.
-const MAX_SKEW: Duration = Duration::from_millis(500);
+/// Longest time for which an update is on its way between members that are not apart.
+const IN_FLIGHT: Duration = Duration::from_secs(5);
 
 /// The judgement of all reports of failures.
 #[derive(Debug, Default)]
@@ -38,7 +38,6 @@ pub(in crate::search) struct Reports {
 pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Reports {
     let schedule = paths.schedule;
     let pause = schedule.cluster.tolerate_pause;
-    let names = BTreeSet::from_iter(history.processes().map(|it| &it.name)).len() as u32;
     let mut reports = Reports::default();
     for process in history.processes() {
         let stale = stale_entries(history, process);
@@ -46,20 +45,20 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Reports 
             continue;
         }
         let observer = process.host;
-        let connected =
-            times_in_reach(paths, history, observer, |reached| 2 * reached >= schedule.members());
+        let reach = reach_over_time(paths, history, observer, &stale);
+        let connected = times_of(&reach, |it| 2 * it.reached >= it.members);
         // Of the other members, the subject and a third may be silent.
-        let in_clear_majority = times_in_reach(paths, history, observer, |reached| {
-            3 * (names - reached).saturating_sub(1) < names
-        });
+        let in_clear_majority =
+            times_of(&reach, |it| 3 * (it.members - it.reached).saturating_sub(1) < it.members);
         let is_untouched = !schedule.has_fault_at(observer);
-        for Stale { subject, ending, listed } in stale {
+        for Stale { name, ending, listed } in stale {
+            let subject = member_named(&name);
             let longest_in = |spans: &[Range<Time>], start: Time| {
                 let overlap = |span: &Range<Time>| span.end.min(listed.end) - span.start.max(start);
                 spans.iter().map(overlap).max().unwrap_or_default()
             };
             let took = longest_in(&connected, listed.start);
-            let start = last_renewal(process, subject, &listed);
+            let start = last_renewal(history, process, &name, &listed);
             // The host of a successor refuses no connection.
             let is_replaced = history.running(subject, listed.start + CRASH).is_some();
             let lacks_evidence = is_replaced || schedule.is_behind_proxy(subject, listed.start);
@@ -88,18 +87,38 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Reports 
 
 /// Returns when the last new incarnation of a subject has arrived within this time, or its start.
 /// An update that a partition has delayed looks like a sign of life.
-fn last_renewal(observer: &Process, subject: MemberIdx, time: &Range<Time>) -> Time {
-    let is_renewal = |it: &&Listing| {
-        matches!(it.reason, Some(Reason::Restarted | Reason::Refutation))
-            && time.contains(&it.at)
-            && member_named(&it.name) == subject
+fn last_renewal(history: &History, observer: &Process, subject: &str, time: &Range<Time>) -> Time {
+    let listings = observer.listings.iter();
+    let mut entries = listings.filter(|it| time.contains(&it.at) && it.name == subject);
+    let is_renewal = |it: &&Listing| match it.reason {
+        Some(Reason::Restarted) => true,
+        Some(Reason::Refutation) => can_have_said_alive(history, observer, it),
+        _ => false,
     };
-    observer.listings.iter().rfind(is_renewal).map_or(time.start, |it| it.at)
+    entries.rfind(is_renewal).map_or(time.start, |it| it.at)
+}
+
+/// Returns true if the update behind a `refutation` can have said that the member is alive. The
+/// observer also infers refutations from records that say suspect or dead.
+fn can_have_said_alive(history: &History, observer: &Process, refutation: &Listing) -> bool {
+    let Listing { at, ref name, incarnation, .. } = *refutation;
+    let lists_alive = |process: &Process, at| {
+        let listing = process.listing_of(name, at).filter(|it| it.incarnation == incarnation);
+        listing.is_some_and(|it| it.state == Some(MemberState::Alive))
+    };
+    let earliest = Time::ZERO + at.since(Time::ZERO + IN_FLIGHT);
+    let is_source = |process: &Process| {
+        let changes = process.listings.iter().map(|it| it.at);
+        let mut times = changes.filter(|it| (earliest..at).contains(it)).chain([earliest]);
+        times
+            .any(|it| process.is_running(it) && (process.name == *name || lists_alive(process, it)))
+    };
+    lists_alive(observer, at) && history.processes().any(is_source)
 }
 
 /// A time in which a member was listed as live, although no process had its name.
 struct Stale {
-    subject: MemberIdx,
+    name: String,
     ending: Ending,
     listed: Range<Time>,
 }
@@ -120,38 +139,57 @@ fn stale_entries(history: &History, observer: &Process) -> Vec<Stale> {
     let mut stale = Vec::new();
     for (name, live) in spans {
         let mut processes = history.named(name).peekable();
-        while let Some(&Process { host, ended: Some((ended, ending)), .. }) = processes.next() {
+        while let Some(&Process { ended: Some((ended, ending)), .. }) = processes.next() {
             let restarted = processes.peek().map_or(end, |next| next.started);
             let listed = live.start.max(ended)..live.end.min(restarted);
             if !listed.is_empty() {
-                stale.push(Stale { subject: host, ending, listed });
+                stale.push(Stale { name: name.clone(), ending, listed });
             }
         }
     }
     stale
 }
 
-/// Returns the times in which a host reaches enough hosts, itself included.
-fn times_in_reach(
+/// The members that a host reaches between two changes of the schedule, itself included.
+struct Reach {
+    time: Range<Time>,
+    reached: usize,
+    /// The running processes, and the ended ones that the host still lists as live.
+    members: usize,
+}
+
+/// Leaves out the times in which the host stands still.
+fn reach_over_time(
     paths: &Paths<'_>,
     history: &History,
     host: MemberIdx,
-    is_enough: impl Fn(u32) -> bool,
-) -> Vec<Range<Time>> {
-    let cluster = &paths.schedule.cluster;
-    let mut spans: Vec<Range<Time>> = Vec::new();
+    stale: &[Stale],
+) -> Vec<Reach> {
+    let mut reach = Vec::new();
     for span in paths.changes.windows(2) {
         // At the end of the span, because a process that leaves ends a moment after its start.
         let at = Time(span[1].0 - 1);
-        let is_reached = |&other: &MemberIdx| {
-            other == host
-                || history.running(other, at).is_some() && !paths.is_apart(host, other, at)
-        };
-        let reached = cluster.hosts().filter(is_reached).count() as u32;
+        if paths.is_stalled(host, at) {
+            continue;
+        }
+        let others = || history.processes().filter(|it| it.host != host && it.is_running(at));
+        let ended = stale.iter().filter(|it| it.listed.start <= at && span[0] < it.listed.end);
+        reach.push(Reach {
+            time: span[0]..span[1],
+            reached: 1 + others().filter(|it| !paths.is_apart(host, it.host, at)).count(),
+            members: 1 + others().count() + BTreeSet::from_iter(ended.map(|it| &it.name)).len(),
+        });
+    }
+    reach
+}
+
+/// Returns the times in which a host reaches enough members.
+fn times_of(reach: &[Reach], is_enough: impl Fn(&Reach) -> bool) -> Vec<Range<Time>> {
+    let mut spans: Vec<Range<Time>> = Vec::new();
+    for Reach { time, .. } in reach.iter().filter(|it| is_enough(it)) {
         match spans.last_mut() {
-            _ if !is_enough(reached) || paths.is_stalled(host, at) => {}
-            Some(last) if last.end == span[0] => last.end = span[1],
-            _ => spans.push(span[0]..span[1]),
+            Some(last) if last.end == time.start => last.end = time.end,
+            _ => spans.push(time.clone()),
         }
     }
     spans

@@ -1,19 +1,20 @@
-//! In a calm cluster with a quorum, exactly one member leads. Somebody leads soon after a minority
-//! has returned from a pause or a fault of its network.
+//! In a calm cluster with a quorum, exactly one member leads. That holds during a single fault of a
+//! minority too, once all must have reported it. Somebody leads soon after the end of that fault.
 
 use std::time::Duration;
 
 use swim_core::{MemberIdx, Time};
 
-use super::assumptions::{FORMED, disturbances};
-use super::completeness::AMONG_FAULTS;
+use super::assumptions::{FORMED, MAX_SKEW, disturbances};
+use super::completeness::{AMONG_FAULTS, SILENT_HOST};
 use super::violation::{Kind, Violation};
+use crate::network::{Effect, Protocols};
 use crate::search::history::History;
-use crate::search::schedule::{Action, Schedule, Step};
+use crate::search::schedule::{Action, Comeback, Direction, Ending, Schedule, Step};
 
 /// The argument of `is_leader`.
 pub(in crate::search) const STABLE_FOR: Duration = Duration::from_secs(10);
-/// Longest time without a leader after the end of a single fault, or after its report.
+/// Longest time without a leader after a leave, a crash or the end of a single fault.
 const HANDOVER: Duration = Duration::from_secs(5);
 
 pub(in crate::search) fn judge(schedule: &Schedule, history: &History) -> Option<Violation> {
@@ -28,7 +29,11 @@ pub(in crate::search) fn judge(schedule: &Schedule, history: &History) -> Option
         }
         let is_wrong = match Vec::from_iter(disturbances(schedule, at..at))[..] {
             [] => true,
-            [fault] => end_of_single_fault(schedule, history, fault, at).is_some_and(|end| {
+            [fault] if !spares_calm_quorum(schedule, history, fault, at) => false,
+            [fault] if fault.is_active(at) => {
+                time_to_replace(schedule, fault).is_some_and(|time| at > fault.at + time)
+            }
+            [fault] => end_of_doubt(schedule, fault).is_some_and(|end| {
                 at.since(end.max(last_led)) > HANDOVER
                     || at.since(end.max(last_clear)) > STABLE_FOR + HANDOVER
             }),
@@ -48,21 +53,41 @@ pub(in crate::search) fn judge(schedule: &Schedule, history: &History) -> Option
     None
 }
 
-/// Returns when a fault has ended or must have been reported, if it has spared a calm majority.
-fn end_of_single_fault(
-    schedule: &Schedule,
-    history: &History,
-    fault: &Step,
-    at: Time,
-) -> Option<Time> {
-    let running = history.processes().filter(|it| it.is_running(at));
+/// Returns true if a fault has hit a minority of a calm cluster, and was the only one until `now`.
+fn spares_calm_quorum(schedule: &Schedule, history: &History, fault: &Step, now: Time) -> bool {
+    let running = history.processes().filter(|it| it.is_running(now));
     let spared = running.filter(|it| !fault.hosts.contains(&it.host)).count() as u32;
-    let is_single = fault.at >= FORMED && disturbances(schedule, fault.at..at).count() == 1;
-    if !is_single || 2 * spared <= schedule.members() {
-        return None;
-    }
+    fault.at >= FORMED
+        && disturbances(schedule, fault.at..now).count() == 1
+        && 2 * spared > schedule.members()
+}
+
+/// Returns the time in which the others replace the victims of a fault, unless they still have some
+/// path to them.
+fn time_to_replace(schedule: &Schedule, fault: &Step) -> Option<Duration> {
+    let is_one = fault.hosts.len() == 1 && schedule.cluster.skew <= MAX_SKEW;
+    let has_proxy = fault.hosts.iter().any(|&host| schedule.is_behind_proxy(host, fault.at));
+    let silence = schedule.cluster.tolerate_pause + if is_one { SILENT_HOST } else { AMONG_FAULTS };
     match fault.action {
-        Action::Stop(..) => Some(fault.at + schedule.cluster.tolerate_pause + AMONG_FAULTS),
-        _ => fault.end(),
+        Action::Stop(Ending::Leave, _) => Some(HANDOVER),
+        Action::Stop(Ending::Crash, _) if is_one && !has_proxy => Some(HANDOVER),
+        Action::Stop(..) | Action::Pause => Some(silence),
+        Action::Network(
+            Effect::Drop(Protocols::Both) | Effect::Reject(Protocols::Both),
+            Direction::Across | Direction::Each,
+        ) if fault.others.is_empty() => Some(silence),
+        _ => None,
+    }
+}
+
+/// Returns the end of a fault. A successor that finds its predecessor still listed waits its own
+/// pause, and may be the next to lead.
+fn end_of_doubt(schedule: &Schedule, fault: &Step) -> Option<Time> {
+    let end = fault.end()?;
+    match (fault.action, time_to_replace(schedule, fault)) {
+        (Action::Stop(_, Comeback::Successor), Some(time)) if end < fault.at + time => {
+            Some(end + time)
+        }
+        _ => Some(end),
     }
 }

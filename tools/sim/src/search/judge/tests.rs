@@ -210,3 +210,65 @@ fn member_with_a_closed_port_stays_dead() {
     history.hosts[0][0].listings.push(listing(100, Alive));
     assert_eq!(closed_ports::judge(&schedule, &history).map(|it| it.at), Some(second(100)));
 }
+
+#[test]
+fn one_member_leads_during_a_lasting_fault() {
+    for (steps, in_time) in [
+        ("20s leave 0", 25),
+        ("20s crash 0", 25),
+        ("20s power-off 0", 37),
+        ("20s+120s pause 0", 37),
+        ("20s+120s drop=all 0", 37),
+    ] {
+        for leaders in [0, 2] {
+            let is_wrong = [in_time, in_time + 1].map(|at| {
+                let history = History { leaders: vec![(second(at), leaders)], ..formed() };
+                leader::judge(&schedule(steps), &history).is_some()
+            });
+            assert_eq!(is_wrong, [false, true], "{steps}: {leaders}");
+        }
+    }
+}
+
+/// Returns true if a silent host 1 is reported too late.
+fn is_late(steps: &str, mut history: History) -> bool {
+    history.hosts[1][0].ended = Some((second(20), Ending::PowerOff));
+    !completeness::judge(&Paths::new(&schedule(steps)), &history).violations.is_empty()
+}
+
+#[test]
+fn former_members_give_a_report_no_more_time() {
+    for (leave, has_successors) in [("5s leave 2-3", false), ("5s+1s leave 2-3 successor", true)] {
+        let mut history = history(56, Dead);
+        for (host, processes) in (0..).zip(&mut history.hosts).skip(2) {
+            processes[0].ended = Some((second(5), Ending::Leave));
+            if has_successors {
+                let name = format!("{}-2", processes[0].name);
+                processes.push(Process { name, ..process(host, 6, Comeback::Successor) });
+            }
+        }
+        assert!(is_late(&format!("{leave}; 20s power-off 1"), history), "{leave}");
+    }
+}
+
+#[test]
+fn only_a_sign_of_life_restarts_the_time() {
+    let found = [Alive, Dead].map(|state_at_source| {
+        let mut history = history(70, Dead);
+        let reason = Some(Reason::Refutation);
+        let refutation = Listing { incarnation: 2, reason, ..listing(45, Alive) };
+        history.hosts[0][0].listings.insert(1, refutation);
+        let record = Listing { incarnation: 2, ..listing(19, state_at_source) };
+        history.hosts[2][0].listings = vec![record, listing(50, Dead)];
+        is_late("20s power-off 1; 20s+1s pause 2", history)
+    });
+    assert_eq!(found, [false, true]);
+}
+
+#[test]
+fn leave_in_a_calm_cluster_is_no_death() {
+    let mut history = history(21, Dead);
+    history.hosts[1][0].ended = Some((second(20), Ending::Leave));
+    let found = leaves::judge(&Paths::new(&schedule("20s leave 1")), &history);
+    assert_eq!(kinds(&found), [Kind::DeadAfterLeave]);
+}
