@@ -61,11 +61,7 @@ def verdicts() -> Entries:
     yield Budget(table, "one pauses or is cut off for 5 s", by_size(reports, one))
     own_side = by_size("by one that reached them", "a third is cut off for 8 s")
     yield Budget(table, "within its side, if a third is cut off for 8 s", own_side)
-    for row in (
-        "a third is cut off for 5 s",
-        "two groups and six bridges",
-        "one needs 100 ms for a packet",
-    ):
+    for row in ("a third is cut off for 5 s", "two groups and six bridges"):
         yield Budget(table, row, by_size(reports, row))
     for after, disturbance in [
         ("| both directions are blocked |", "two groups and a bridge"),

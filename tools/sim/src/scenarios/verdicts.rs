@@ -31,7 +31,7 @@ pub enum Disturbance {
     Pause(Duration),
     /// One member neither sends nor receives for this time. Its packets are lost.
     Silence(Duration),
-    /// One process needs this time for each packet, for a minute.
+    /// One process is throttled for a minute, and waits this long for each turn.
     Slow(Duration),
     /// So many processes end, and their hosts refuse connections.
     Crash(u32),
@@ -208,7 +208,7 @@ fn disturbances(nodes: u32) -> Vec<(&'static str, Disturbance)> {
     let mut all = vec![
         ("one pauses for 5 s", Disturbance::Pause(seconds(5))),
         ("one is cut off for 5 s", Disturbance::Silence(seconds(5))),
-        ("one needs 100 ms for a packet", Disturbance::Slow(seconds(1) / 10)),
+        ("one runs only every 100 ms", Disturbance::Slow(seconds(1) / 10)),
         ("one process crashes", Disturbance::Crash(1)),
         ("one host falls silent", Disturbance::HostFailure(1)),
     ];

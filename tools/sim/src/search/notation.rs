@@ -112,7 +112,7 @@ impl fmt::Display for Step {
             Action::Sidecar => write!(f, "sidecar"),
             Action::ProxyRestart(_) => write!(f, "proxy-restart"),
             Action::Pause => write!(f, "pause"),
-            Action::Slow(per_packet) => write!(f, "slow={}", seconds(per_packet)),
+            Action::Slow(wait) => write!(f, "slow={}", seconds(wait)),
             Action::Stop(ending, _) => write!(f, "{}", word(ENDINGS, ending)),
             Action::Work(work, bytes) => write!(f, "{}={bytes}", word(WORK, work)),
         }?;
@@ -218,7 +218,7 @@ fn parse_step(text: &str, members: u32) -> Result<Step, String> {
     let mistake = match step.action {
         _ if step.at < Time::ZERO + BOOT => "the members have not started yet",
         Action::Work(Work::Request, _) if step.others.is_empty() => "to= is missing",
-        Action::Slow(per_packet) if per_packet > Duration::from_secs(1) => "slow= is above 1s",
+        Action::Slow(wait) if wait > Duration::from_secs(1) => "slow= is above 1s",
         _ => return Ok(step),
     };
     Err(mistake.to_owned())
@@ -235,7 +235,7 @@ fn parse_action(text: &str) -> Result<Action, String> {
         ("sidecar", "") => Action::Sidecar,
         ("proxy-restart", "") => Action::ProxyRestart(Proxy::Mesh),
         ("pause", "") => Action::Pause,
-        ("slow", per_packet) => Action::Slow(parse_seconds(per_packet)?),
+        ("slow", wait) => Action::Slow(parse_seconds(wait)?),
         (ending, "") => Action::Stop(meaning(ENDINGS, ending)?, Comeback::Stored),
         (work, bytes) => Action::Work(meaning(WORK, work)?, parse_number(bytes, 0..=MAX_BYTES)?),
     })

@@ -65,7 +65,7 @@ pub(super) enum Action {
     ProxyRestart(Proxy),
     /// The processes stop, as with SIGSTOP.
     Pause,
-    /// Each packet takes the processes this much time.
+    /// The processes are throttled, and wait this long for each turn.
     Slow(Duration),
     /// The processes end. New ones start at the end of the step.
     Stop(Ending, Comeback),

@@ -195,7 +195,7 @@ impl<N: Node, W: Observer<N>> World<N, W> {
             Event::ConnectTimeout(flight) => self.fail_connection(flight, ConnectError::TimedOut),
             Event::Refuse(flight) => self.fail_connection(flight, ConnectError::Refused),
             Event::Retransmit(flight) => self.retransmit(flight),
-            Event::Ready(node) => self.finish_packet(node),
+            Event::Ready(node) => self.take_turn(node),
         }
     }
 
@@ -271,16 +271,16 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         }
     }
 
-    /// Ends the work on the first waiting packet of a slow node: the node answers and starts the
-    /// next one.
-    fn finish_packet(&mut self, at: MemberIdx) {
+    /// Gives a slow node its turn: it answers the first waiting packets, and waits for the next turn.
+    fn take_turn(&mut self, at: MemberIdx) {
         let index = at.0 as usize;
         let up = self.truth.of(at).condition == Condition::Up;
         if !up || self.slots[index].busy_until != self.now {
             return; // The node is paused or has restarted.
         }
         let before = self.traffic[index];
-        if let Some(flight) = self.slots[index].inbox.pop_front() {
+        for _ in 0..self.backlog.packets_in_a_turn() {
+            let Some(flight) = self.slots[index].inbox.pop_front() else { break };
             self.deliver(flight);
         }
         if self.backlog == Backlog::Socket {

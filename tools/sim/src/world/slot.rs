@@ -61,8 +61,19 @@ impl Cpu {
 pub enum Backlog {
     /// No packet is lost, and timers wait until all are handled.
     Unbounded,
-    /// As in an agent, a full socket drops datagrams, and timers fire between the packets.
+    /// As in a throttled agent, a full socket drops datagrams. The node waits only for the first
+    /// packet of a turn, and timers fire between the turns.
     Socket,
+}
+
+impl Backlog {
+    pub(super) fn packets_in_a_turn(self) -> usize {
+        match self {
+            Self::Unbounded => 1,
+            // `MAX_DATAGRAMS` of the driver in `swim-cluster`.
+            Self::Socket => 64,
+        }
+    }
 }
 
 /// Number of small datagrams in a socket with the default buffer of Linux.

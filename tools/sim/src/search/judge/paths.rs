@@ -17,11 +17,6 @@ const MAX_LOSS_OF_TCP: u32 = 2;
 const MAX_ROUND_TRIP: Duration = Duration::from_millis(400);
 /// Least kilobits a second of a link, for each member of the cluster.
 const MIN_RATE: u32 = 32;
-/// Longest time that a process may need for one packet of each member.
-const MAX_BACKLOG: Duration = Duration::from_millis(500);
-/// A process that needs this time for a packet has a queue, which adds `QUEUE` to an outage.
-const SLOW: Duration = Duration::from_millis(50);
-const QUEUE: Duration = Duration::from_secs(2);
 /// Outages with a shorter gap count as one.
 pub(super) const GAP: Duration = Duration::from_secs(2);
 
@@ -87,16 +82,8 @@ impl<'a> Paths<'a> {
     }
 
     pub(super) fn is_stalled(&self, host: MemberIdx, at: Time) -> bool {
-        let stalls = |step: &&Step| match step.action {
-            Action::Pause => true,
-            Action::Slow(per_packet) => per_packet * self.schedule.members() > MAX_BACKLOG,
-            _ => false,
-        };
-        self.schedule
-            .steps
-            .iter()
-            .filter(stalls)
-            .any(|it| it.is_active(at) && it.hosts.contains(&host))
+        let mut pauses = self.schedule.steps.iter().filter(|it| it.action == Action::Pause);
+        pauses.any(|it| it.is_active(at) && it.hosts.contains(&host))
     }
 
     /// Returns true if two hosts have a usable path throughout this time. Long data needs TCP and
@@ -125,13 +112,7 @@ impl<'a> Paths<'a> {
     /// Returns the length of the outage that two hosts have now, or had a moment ago.
     pub(super) fn time_apart(&self, one: MemberIdx, other: MemberIdx, now: Time) -> Duration {
         let outage = self.last_outage(one, other, now).filter(|it| now.since(it.end) < GAP);
-        let Some(Range { start, end }) = outage else { return Duration::ZERO };
-        let has_queue = self.schedule.steps.iter().any(|step| {
-            matches!(step.action, Action::Slow(per_packet) if per_packet >= SLOW)
-                && (step.is_active(start) || step.is_active(end))
-                && (step.hosts.contains(&one) || step.hosts.contains(&other))
-        });
-        end - start + if has_queue { QUEUE } else { Duration::ZERO }
+        outage.map_or(Duration::ZERO, |it| it.end - it.start)
     }
 
     /// Returns the latest outage between two hosts up to `now`, if they had one.
