@@ -135,8 +135,10 @@ impl<P: Profile> Engine<P> {
             if self.cx.tries_streams() {
                 suspicion.last_stream.map(|at| now.since(at)).hash(to);
             }
-            std::mem::discriminant(&suspicion.phase).hash(to);
-            if let Some(Silence { since, messages_before, role }) = suspicion.silence() {
+            (std::mem::discriminant(&suspicion.phase), suspicion.has_other_verdict).hash(to);
+            if let Some(silence) = suspicion.silence() {
+                let Silence { since, unreached_since, messages_before, role } = silence;
+                now.since(unreached_since).hash(to);
                 (listened.since(since), self.detection.own_outage.after(since), role).hash(to);
                 (messages_before == receive_clock.messages()).hash(to);
             }

@@ -243,15 +243,17 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let member = rumor.member;
-        if self.cx.checks_verdicts() && self.state(member) == Some(MemberState::Suspect) {
-            // Its monitors ping it already.
-            return;
-        }
         let is_current =
             self.incarnation_of(member).is_some_and(|known| known <= rumor.incarnation);
-        if !self.cx.budget.take_reported_probe() {
+        let is_verdict = rumor.state == MemberState::Dead && is_current;
+        if self.cx.checks_verdicts() && self.state(member) == Some(MemberState::Suspect) {
+            // Its monitors ping it already.
+            if is_verdict {
+                self.suspector(out).record_other_verdict(now, member);
+            }
+        } else if !self.cx.budget.take_reported_probe() {
             self.cx.table.probe_soon(member);
-        } else if rumor.state == MemberState::Dead && is_current && self.cx.checks_verdicts() {
+        } else if is_verdict && self.cx.checks_verdicts() {
             self.suspector(out).handle_reported_death(now, rumor, origin.source.member);
         } else {
             self.probe(now, member, out);

@@ -1,6 +1,7 @@
-//! The verdict on a silent member: the tolerated pause has passed on this node's own clock, while
-//! it was listening, and a probe that started after that has failed.
+//! The verdict on a silent member: this node has not reached it for the tolerated pause, and a probe
+//! that started after that has failed.
 //!
+//! The node's own outages do not count towards the pause, until another member reports the death.
 //! Gossip can start the clock, and nothing can end it early. `crash.rs` has the only other way to a
 //! death. The protocols of the papers need no last probe, and accept the verdicts of others.
 
@@ -33,7 +34,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             since = since.before(unanswered.min(self.cx.config.probe_interval));
         }
         let messages_before = self.detection.receive_clock.messages();
-        let silence = Silence { since, messages_before, role };
+        let silence = Silence { since, unreached_since: now, messages_before, role };
         self.detection.suspicions.set_phase(member, Phase::Waiting(silence));
         self.arm_first_reprobe(now, member, role);
         self.rearm_expiry(now, member);
@@ -49,7 +50,30 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// The time until both the tolerated pause and the suspicion timeout are over.
     pub(super) fn time_left(&self, now: Time, member: MemberIdx, silence: Silence) -> Duration {
         let length = self.suspicion_timeout(member).max(self.cx.config.tolerate_pause);
-        length.saturating_sub(self.silent_for(now, silence))
+        let mut silent = self.silent_for(now, silence);
+        if self.detection.suspicions.get(member).is_some_and(|it| it.has_other_verdict) {
+            silent = silent.max(now.since(silence.unreached_since));
+        }
+        length.saturating_sub(silent)
+    }
+
+    /// Records that another member has reported the death of this node's suspect. The silence is
+    /// then no longer explained by this node's own trouble.
+    pub(crate) fn record_other_verdict(&mut self, now: Time, member: MemberIdx) {
+        if let Some(suspicion) = self.detection.suspicions.get_mut(member)
+            && !std::mem::replace(&mut suspicion.has_other_verdict, true)
+        {
+            self.rearm_expiry(now, member);
+        }
+    }
+
+    /// Continues a `former` silence in a new suspicion. Only others have reached the member between
+    /// the two.
+    pub(crate) fn continue_silence(&mut self, member: MemberIdx, former: Silence) {
+        if let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member) {
+            let silence = Silence { unreached_since: former.unreached_since, ..silence };
+            self.detection.suspicions.set_phase(member, Phase::Waiting(silence));
+        }
     }
 
     /// Moves the end of a suspicion after its accusers have changed.

@@ -6,6 +6,7 @@ mod crash;
 mod death_report;
 mod isolation;
 mod monitors;
+mod other_verdicts;
 mod path_health;
 mod probe;
 mod probe_schedule;
