@@ -317,8 +317,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.record_answer(now, source, &probe, by_stream);
         self.note_answer(source, &probe, seq);
         self.detection.crashes.record_answer(&probe);
-        if self.cx.config.mechanisms.local_health {
-            self.detection.local_health.improve();
+        if self.detection.local_health.score() > 0 {
+            self.recover_health(now, &probe);
         }
         let directly = !matches!(probe.phase, ProbePhase::Indirect { .. }) && !by_stream;
         self.detection.path_health.record_answer(now, directly);
@@ -329,6 +329,20 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.measure(now, source, member, sent, coordinate);
         }
         self.suspector().confirm_alive(now, member);
+    }
+
+    /// Counts an answered probe for this node. If a healthy node would have had the answer in time,
+    /// the next period comes at the healthy pace. The worst score would otherwise last for 44 s.
+    fn recover_health(&mut self, now: Time, probe: &Probe) {
+        self.detection.local_health.improve();
+        let (config, started) = (&self.cx.config, probe.pings.first());
+        let learned = self.cx.table.rtt(probe.member).timeout(config.probe_timeout);
+        let is_timely = now.since(started) <= learned.unwrap_or(config.probe_timeout);
+        let next = started + self.detection.auto_tune.scaled(config.probe_interval);
+        let is_slower = self.cx.deadlines.deadline(Timer::Period).is_some_and(|at| at > next);
+        if is_timely && is_slower && config.mechanisms.absolve {
+            self.cx.arm(Timer::Period, now, next.since(now), self.out);
+        }
     }
 
     /// Records the round trip of a ping that was `sent` then, and the coordinate that came with its

@@ -5,6 +5,7 @@ mod contacts;
 mod crash;
 mod death_report;
 mod isolation;
+mod local_health;
 mod monitors;
 mod other_verdicts;
 mod path_health;
