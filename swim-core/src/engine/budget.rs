@@ -16,8 +16,6 @@ const RELAY_STREAMS: u32 = 32;
 /// Maximum number of streams in a period that this node opens as a monitor. Each stays open for
 /// seconds, and the probes of healthy members need streams too.
 const MONITOR_STREAMS: u32 = 4;
-/// Maximum number of further ones to suspects that datagrams are known not to reach.
-const NEEDED_STREAMS: u32 = 2;
 
 /// The unused limits of this protocol period.
 #[derive(Debug, Clone)]
@@ -29,7 +27,6 @@ pub(crate) struct Budget {
     searches: u32,
     relay_streams: u32,
     monitor_streams: u32,
-    needed_streams: u32,
 }
 
 impl Budget {
@@ -43,7 +40,6 @@ impl Budget {
             searches: SEARCHES,
             relay_streams: RELAY_STREAMS,
             monitor_streams: MONITOR_STREAMS,
-            needed_streams: NEEDED_STREAMS,
         }
     }
 
@@ -56,10 +52,6 @@ impl Budget {
     /// is left.
     pub(crate) fn take_reported_probe(&mut self) -> bool {
         take(&mut self.reported_probes)
-    }
-
-    pub(crate) fn take_needed_stream(&mut self) -> bool {
-        take(&mut self.needed_streams)
     }
 
     pub(crate) fn take_repeated_refutation(&mut self) -> bool {

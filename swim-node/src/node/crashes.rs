@@ -68,6 +68,14 @@ impl NodeCore {
         }
     }
 
+    /// Reports the pings that have found no stream, because they are no evidence of a failure.
+    #[inline]
+    pub(super) fn report_unsent_pings(&mut self) {
+        while let Some(to) = self.outbox.unsent_pings.pop() {
+            self.report(to, Connection::NotOpened);
+        }
+    }
+
     /// Reports a packet, because frames, events and queries outweigh refusals too.
     #[inline]
     pub(super) fn report_packet(&mut self, from: SocketAddr) {

@@ -229,6 +229,7 @@ impl NodeCore {
             self.execute_queued();
             self.outbox.flush();
         }
+        self.report_unsent_pings();
         self.joiner.publish_results(&mut self.env);
         self.leave.stop_when_spread(&mut self.env, &self.joiner);
     }

@@ -68,6 +68,8 @@ pub(crate) struct Outbox {
     spare: Vec<BytesMut>,
     /// Receivers of requests that were not sent, mostly because no stream was free.
     pub(crate) unsent_requests: Vec<SocketAddr>,
+    /// Receivers of pings for which no stream was free, and to which no other such ping is under way.
+    pub(crate) unsent_pings: Vec<SocketAddr>,
     /// The name of this node while its port is closed. No message then says that it is live.
     pub(crate) withheld_member: Option<MemberId>,
     /// The counters of the same names.
@@ -106,6 +108,7 @@ impl Outbox {
             datagrams: VecDeque::new(),
             spare: Vec::new(),
             unsent_requests: Vec::new(),
+            unsent_pings: Vec::new(),
             withheld_member: None,
             answers_withheld: 0,
             sends_refused: 0,

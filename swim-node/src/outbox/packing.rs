@@ -172,9 +172,13 @@ impl Outbox {
         if self.open.has_fetch && purpose == Purpose::Transfer {
             return self.streams.send_fetch(to, packet, self.clock.now());
         }
-        let is_sent = self.streams.send(to, packet, purpose, self.clock.now());
-        if !is_sent && purpose == Purpose::Request {
-            self.unsent_requests.push(to);
+        if self.streams.send(to, packet, purpose, self.clock.now()) {
+            return;
+        }
+        match purpose {
+            Purpose::Request => self.unsent_requests.push(to),
+            Purpose::Probe if !self.streams.is_open_to(to, purpose) => self.unsent_pings.push(to),
+            _ => {}
         }
     }
 }

@@ -21,9 +21,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             // The report may have arrived after the refusal.
             self.suspector().confirm_report(now, member);
         }
-        if let ProbePhase::Inquiry { max_pings, .. } = probe.phase {
+        if let ProbePhase::Inquiry { .. } = probe.phase {
             if !self.suspector().apply_report(now, &probe) {
-                self.inquiry_failed(now, &probe, max_pings);
+                self.inquiry_failed(now, &probe);
             }
             return false;
         }
@@ -34,9 +34,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if self.suspector().apply_report(now, &probe) {
             return false;
         }
-        let needs_stream = self.only_streams_reach(member) || self.cx.table.is_degraded(member);
-        if probe.stream.is_missing && needs_stream {
-            // The member was not asked in a way that reaches it.
+        if !self.has_asked(&probe) {
             return false;
         }
         self.suspector().handle_probe_failure(now, &probe, &accusers);
@@ -45,6 +43,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             && self.cx.detects_isolation()
             && self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval)
             && self.cx.budget.take_search()
+    }
+
+    /// Returns false if a probe has found no stream, and datagrams may not reach its member.
+    pub(super) fn has_asked(&self, probe: &Probe) -> bool {
+        let needs_stream =
+            self.only_streams_reach(probe.member) || self.cx.table.is_degraded(probe.member);
+        !(probe.stream.is_missing && needs_stream)
     }
 
     fn has_received_nothing(&self, probe: &Probe) -> bool {

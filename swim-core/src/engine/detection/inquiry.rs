@@ -17,9 +17,6 @@ use crate::time::Time;
 
 /// Number of monitors that an inquiry asks.
 const ASKED: usize = 3;
-/// Number of them that must report a failure to a node that has sent no ping itself. No other
-/// monitor may object.
-const FAILURES: u32 = 2;
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Starts an inquiry. Returns false if the caller must start a whole probe instead.
@@ -51,14 +48,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         };
         probe.stream.is_requested = by_stream;
         let (seq, stream_seq) = (probe.seq, probe.stream_seq());
-        if pings > 0 {
-            self.detection.probes[place].stream.is_missing =
-                !self.ping_suspect(now, member, seq, wants_stream);
-        }
+        self.ping_suspect(now, member, seq, wants_stream);
         for &relay in relays.iter() {
             let request = Message::PingReq { seq: Seq::inquiry(seq), target: Some(member) };
             self.cx.transmit(Dest::Member(relay), request, self.out);
-            if pings > 0 && self.only_streams_reach(relay) {
+            if self.only_streams_reach(relay) {
                 // Nobody relays for a stream. The ack shows at least that this node is not cut off.
                 self.cx.send_by_stream(
                     Dest::Member(relay),
@@ -91,8 +85,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             if relays.len() == wanted {
                 break;
             }
-            if is_alive(member) && !relays.contains(&member) && self.is_monitor(member, suspect, 0)
-            {
+            if is_alive(member) && !relays.contains(&member) && self.is_monitor(member, suspect) {
                 relays.push(member);
             }
         }
@@ -118,7 +111,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         target: MemberIdx,
     ) -> bool {
         let (me, back) = (self.cx.table.me, Dest::Address(source.address));
-        if self.is_own_duty(now, target, 0) && !self.detection.recent_pings.has_ping(now, target) {
+        if self.is_own_duty(now, target) && !self.detection.recent_pings.has_ping(now, target) {
             return false;
         }
         let has_failed = self.has_fresh_failure(now, target);
@@ -127,24 +120,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         true
     }
 
-    /// Ends an inquiry without an ack, in which this node has sent so many `pings` itself.
-    pub(super) fn inquiry_failed(&mut self, now: Time, probe: &Probe, pings: usize) {
+    /// Ends an inquiry without an ack.
+    pub(super) fn inquiry_failed(&mut self, now: Time, probe: &Probe) {
         let relays = probe.relays();
-        let is_conclusive = if probe.stream.is_missing {
-            // The member was not asked in a way that reaches it, and monitors may have no way.
-            false
-        } else if pings > 0 {
-            // Relays that have reaped the member never report a failure.
-            let is_retry =
-                self.detection.suspicions.get(probe.member).is_some_and(|it| it.retries() > 0);
-            (relays.tried | relays.reached) != 0 || is_retry && probe.has_reached_others()
-        } else {
-            let mut objectors = relays.among(relays.nacked & !relays.tried);
-            relays.tried.count_ones() >= FAILURES
-                && !objectors
-                    .any(|it| self.cx.table.is_live(it) && self.is_monitor(it, probe.member, 0))
-        };
-        if is_conclusive {
+        // Relays that have reaped the member never report a failure.
+        let is_retry =
+            self.detection.suspicions.get(probe.member).is_some_and(|it| it.retries() > 0);
+        let is_conclusive =
+            (relays.tried | relays.reached) != 0 || is_retry && probe.has_reached_others();
+        if is_conclusive && self.has_asked(probe) {
             self.suspector().decide(now, probe.member);
         }
     }

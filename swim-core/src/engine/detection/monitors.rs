@@ -4,6 +4,8 @@
 //! refute when it returns. Up to that size, all members are monitors, and divide those packets
 //! among them. In a larger cluster, a hash of both names picks half as many, so that each member
 //! knows which others to [ask](super::inquiry).
+//!
+//! The last ping is not rationed: each member sends its own, because its verdict rests on that.
 
 use super::Prober;
 use super::probe_state::{PINGS, SEQS};
@@ -25,22 +27,21 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.cx.table.alive() * WHOLE_PROBE <= self.cx.config.max_monitors
     }
 
-    /// Returns true if `member` is a monitor of `suspect`. Each of the `retries` admits as many
-    /// members again.
-    pub(super) fn is_monitor(&self, member: MemberIdx, suspect: MemberIdx, retries: u32) -> bool {
+    /// Returns true if `member` is a monitor of `suspect`.
+    pub(super) fn is_monitor(&self, member: MemberIdx, suspect: MemberIdx) -> bool {
         let (alive, max) = (self.cx.table.alive() as u64, self.cx.config.max_monitors as u64);
         if alive <= max {
             return true;
         }
         let identity = |member| self.cx.table.profile(member).identity(member);
         let draw = mix(identity(member) ^ mix(identity(suspect)));
-        draw / (1 + u64::from(retries)) < u64::MAX / alive * (max / 2)
+        draw < u64::MAX / alive * (max / 2)
     }
 
     /// Returns true if this node pings a suspect. A bridge always does, because the suspicions of
     /// one group reach the other one only through it.
-    pub(super) fn is_own_duty(&self, now: Time, suspect: MemberIdx, retries: u32) -> bool {
-        self.is_monitor(self.cx.table.me, suspect, retries)
+    pub(super) fn is_own_duty(&self, now: Time, suspect: MemberIdx) -> bool {
+        self.is_monitor(self.cx.table.me, suspect)
             || self.detection.contacts.is_bridge(now, self.cx.config.probe_interval)
     }
 
@@ -50,8 +51,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if suspicion.role() == Role::Finder {
             return WHOLE_PROBE;
         }
-        // The members that reach too few monitors take over, some more with each retry.
-        if !self.is_own_duty(now, suspect, suspicion.retries()) {
+        if !self.detection.suspicions.is_expired(suspect) && !self.is_own_duty(now, suspect) {
             return 0;
         }
         (self.cx.config.max_monitors / self.cx.table.alive().max(1)).max(1)
@@ -88,14 +88,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Sends a ping with the suspicion in one datagram, under the sequence numbers of a probe.
     /// Repeats both by stream if the caller `wants_stream`, or if only streams reach the member.
-    /// Returns false if the member was not asked in a way that reaches it.
     pub(super) fn ping_suspect(
         &mut self,
         now: Time,
         member: MemberIdx,
         seq: u64,
         wants_stream: bool,
-    ) -> bool {
+    ) {
         let to = Dest::Member(member);
         let without_evidence = |it| Rumor { age: None, accusers: Accusers::default(), ..it };
         let accusation = self.gossiper().accusation_of(member).map(without_evidence);
@@ -106,8 +105,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let needs_stream = self.only_streams_reach(member);
         let has_stream = (wants_stream || needs_stream)
             && self.cx.tries_streams()
-            && (self.cx.budget.take_monitor_stream()
-                || needs_stream && self.cx.budget.take_needed_stream());
+            && (self.detection.suspicions.is_expired(member)
+                || self.cx.budget.take_monitor_stream());
         if has_stream {
             if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
                 suspicion.last_stream = Some(now);
@@ -116,11 +115,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             if let Some(rumor) = accusation {
                 self.cx.send_by_stream(to, Message::Gossip(&[rumor]), self.out);
             }
-        } else if needs_stream {
-            return false;
         }
-        self.detection.recent_pings.record_ping(now, member, now);
-        true
+        if has_stream || !needs_stream {
+            self.detection.recent_pings.record_ping(now, member, now);
+        }
     }
 
     /// Returns true if this node has just pinged a member in vain, although it reaches others.

@@ -23,7 +23,7 @@ fn inquiring() -> (Lone, usize) {
         lone.run_until(|lone| !lone.requests_for(suspect).is_empty());
         (lone, suspect)
     });
-    runs.find(|(lone, suspect)| lone.pings_of(*suspect).is_empty()).unwrap()
+    runs.find(|(lone, suspect)| lone.pings_of(*suspect).len() <= 1).unwrap()
 }
 
 /// Returns true if the node answers an inquiry about member 5 with a failure at once.
@@ -45,27 +45,38 @@ fn monitor_among_150_pings_once_a_second() {
 }
 
 #[test]
-fn verdict_without_pings_needs_two_undisputed_failures() {
-    use MemberState::{Dead, Suspect};
-    for (failures, expected) in
-        [(&[true][..], Suspect), (&[true, true], Dead), (&[true, true, false], Suspect)]
-    {
+fn node_that_is_no_monitor_sends_a_last_ping() {
+    use MemberState::{Alive, Dead};
+    for (is_answered, expected) in [(true, Alive), (false, Dead)] {
         let (mut lone, suspect) = inquiring();
-        let requests = lone.sent.clone().into_iter().filter_map(|(_, to, message)| match message {
-            GossipMessage::PingReq { seq, .. } => Some((to, seq)),
-            _ => None,
-        });
-        for ((relay, seq), &has_failed) in requests.zip(failures) {
-            let seq = if has_failed { seq } else { Seq::inquired(seq).unwrap() };
-            lone.receive(relay, GossipMessage::Nack { seq, from: id(relay) });
+        let [(_, seq)] = lone.pings_of(suspect)[..] else { panic!("no ping was sent") };
+        for (_, relay) in lone.requests_for(suspect) {
+            lone.receive(relay, GossipMessage::Nack { seq: Seq::inquiry(seq), from: id(relay) });
+        }
+        if is_answered {
+            lone.receive(suspect, GossipMessage::Ack { seq, from: id(suspect) });
         }
         lone.run(0.5);
-        assert_eq!(lone.state(suspect), Some(expected), "{failures:?}");
+        assert_eq!(lone.state(suspect), Some(expected));
     }
 }
 
 #[test]
-fn node_that_reaches_no_monitor_pings_itself() {
+fn last_ping_of_each_suspect_gets_a_stream() {
+    let mut lone = following(60, 5);
+    lone.nacks(25..=60);
+    for suspect in 6..25 {
+        lone.silence(suspect);
+        accusation(suspect, &[1, 2, 3, 4]).into_iter().for_each(|it| lone.receive(1, it));
+    }
+    lone.run(4.9);
+    lone.answers_streams(5..25, 1);
+    lone.run(1.5);
+    assert!((5..25).all(|suspect| lone.state(suspect) == Some(MemberState::Alive)));
+}
+
+#[test]
+fn node_that_reaches_no_monitor_pings_again() {
     let (mut lone, suspect) = inquiring();
     lone.answers([suspect], 1);
     lone.run(3.0);
