@@ -61,6 +61,7 @@ impl<P: Profile> Engine<P> {
             self.check_recent_events(now, member, out);
         }
         self.offer_events(now, member, out);
+        self.compare_with_bridge(now, out);
         if !self.detection.suspicions.suspects.is_empty() && self.cx.checks_verdicts() {
             let room = self.room_beside(0, true);
             self.gossiper(out).repeat_suspicions(member, room);

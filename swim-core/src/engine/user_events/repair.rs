@@ -132,6 +132,22 @@ impl<P: Profile> Engine<P> {
         }
     }
 
+    /// Compares events with the bridge. A node with a path to only a few members meets them too
+    /// rarely by chance. Under packet loss each node has a bridge, so this sends only a hash.
+    pub(crate) fn compare_with_bridge<O: Output<P>>(&mut self, now: Time, out: &mut O) {
+        let Some(bridge) = self.bridge(now) else { return };
+        let (events, settled) = (&self.user_events, self.settled_time(now));
+        let oldest = events.archive.whole_above();
+        let (above, mut upto) = events.window(settled).unwrap_or((oldest, oldest));
+        if events.archive.is_quiet_since(settled) {
+            // The bridge may have later events.
+            upto = u64::MAX;
+        }
+        if above < upto && events.history != History::AwaitsClock {
+            self.send_summary(Dest::Member(bridge), above, upto, out);
+        }
+    }
+
     /// Sends the IDs of the latest events to a member, if only streams reach it. The member fetches
     /// those that it lacks, and answers with those that this node lacks.
     pub(crate) fn offer_events<O: Output<P>>(&mut self, now: Time, to: MemberIdx, out: &mut O) {
@@ -200,7 +216,7 @@ impl<P: Profile> Engine<P> {
         if history == History::AwaitsClock && self.membership.join.is_asked(source.address) {
             return true;
         }
-        let only_clock = recent.above == recent.clock;
+        let only_clock = recent.above == recent.clock && recent.upto != u64::MAX;
         history != History::Begun
             && only_clock
             && self.user_events.archive.is_empty()

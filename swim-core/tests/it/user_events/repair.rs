@@ -203,3 +203,21 @@ fn joined_node_with_fast_clock_receives_events() {
         assert_eq!(cluster.received_by(30), ["deploy"], "seed {seed}");
     }
 }
+
+#[test]
+fn events_pass_the_one_bridge_in_both_directions() {
+    for seed in 0..4 {
+        let mut cluster = Cluster::converged(seed, 30, Options::default());
+        for other in 2..30 {
+            cluster.cut(0, other);
+            cluster.cut(other, 0);
+        }
+        cluster.run(20.0);
+        let sent = names("event", 2);
+        for (sender, name) in sent.iter().enumerate() {
+            cluster.send(sender, name, b"");
+            cluster.run(4.0);
+            assert!(cluster.all_received(&sent[..=sender]), "seed {seed}, sender {sender}");
+        }
+    }
+}
