@@ -9,11 +9,14 @@ use std::time::Duration;
 use swim_core::{MemberIdx, Time};
 
 use super::paths::Paths;
+use crate::network::{Effect, Protocols};
 use crate::search::history::Process;
-use crate::search::schedule::{Action, Proxy, Schedule, Step, Work};
+use crate::search::schedule::{Action, Direction, Proxy, Schedule, Step, Work};
 
 /// Size up to which all members are monitors, unless the schedule lowers it.
 const ALL_MONITORS: u32 = 200;
+/// Time in which a member finds out that its port is open again, if it gets no pings.
+const REOPENING: Duration = Duration::from_secs(12);
 /// Time after a fault and the tolerated pause from which a cluster is calm again.
 const CALM: Duration = Duration::from_secs(60);
 /// Largest difference between the clocks of a calm cluster.
@@ -72,11 +75,30 @@ pub(super) fn can_monitors_decide(
     at: Time,
     pause: Duration,
 ) -> bool {
-    let cluster = &paths.schedule.cluster;
+    let mut schedule = paths.schedule.clone();
+    for step in schedule.steps.iter_mut().filter(|it| it.hosts.contains(&subject)) {
+        step.lasts = step.lasts.map(|it| it + delay_of_return(paths.schedule, step));
+    }
+    let paths = Paths::new(&schedule);
     let is_apart =
         |&host: &MemberIdx| host != subject && paths.time_apart(host, subject, at) >= pause;
-    cluster.members > cluster.monitors.unwrap_or(ALL_MONITORS)
-        && cluster.hosts().filter(is_apart).count() >= 2
+    has_few_monitors(&schedule) && schedule.cluster.hosts().filter(is_apart).count() >= 2
+}
+
+fn has_few_monitors(schedule: &Schedule) -> bool {
+    schedule.members() > schedule.cluster.monitors.unwrap_or(ALL_MONITORS)
+}
+
+/// Returns the time by which a closed port outlasts its fault, if not all members are monitors.
+pub(super) fn delay_of_return(schedule: &Schedule, fault: &Step) -> Duration {
+    let closes_port = match fault.action {
+        Action::Network(Effect::Drop(blocked) | Effect::Reject(blocked), Direction::In) => {
+            blocked == Protocols::Port
+        }
+        Action::ProxyRestart(proxy) => proxy != Proxy::Mesh,
+        _ => false,
+    };
+    if closes_port && has_few_monitors(schedule) { REOPENING } else { Duration::ZERO }
 }
 
 /// Returns true if a payload needs no stream.

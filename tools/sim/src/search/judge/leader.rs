@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use swim_core::{MemberIdx, Time};
 
-use super::assumptions::{FORMED, MAX_SKEW, disturbances};
+use super::assumptions::{FORMED, MAX_SKEW, delay_of_return, disturbances};
 use super::completeness::{AMONG_FAULTS, SILENT_HOST};
 use super::violation::{Kind, Violation};
 use crate::network::{Effect, Protocols};
@@ -88,6 +88,6 @@ fn end_of_doubt(schedule: &Schedule, fault: &Step) -> Option<Time> {
         (Action::Stop(_, Comeback::Successor), Some(time)) if end < fault.at + time => {
             Some(end + time)
         }
-        _ => Some(end),
+        _ => Some(end + delay_of_return(schedule, fault)),
     }
 }
