@@ -15,7 +15,6 @@ use crate::guard::packet::Packet;
 use crate::guard::rules::{FollowUp, has_gone_member, is_forced_leave, rule, updates};
 use crate::node::NodeCore;
 use crate::outbox::origin::Origin;
-use crate::outbox::streams::Purpose;
 use crate::queries;
 use crate::unlisted::Absence;
 
@@ -217,13 +216,10 @@ impl NodeCore {
         // The datagram at hand may have made its sender a member.
         let is_new_member = matches!(origin, Origin::Unvalidated { from, .. } if *from == to)
             && env.is_validated(&to);
-        if by_stream {
+        if by_stream && matches!(message, MessageRef::Ping { .. }) {
+            outbox.ping_by_stream(env, to, message);
+        } else if by_stream {
             outbox.send_by_stream(to, message);
-            let is_ping = matches!(message, MessageRef::Ping { .. });
-            if is_ping && outbox.streams.has_watch_port && env.protocol.awaits_refusal(env.now, to)
-            {
-                outbox.ask_by_stream(to, &[], Purpose::PortProbe);
-            }
         } else if is_new_member {
             outbox.send(to, message);
         } else {

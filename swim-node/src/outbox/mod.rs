@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use swim_core::{MemberId, MessageRef, Updates};
+use swim_core::{MemberId, MemberState, MessageRef, Updates};
 use swim_wire::{Codec, EncodedGossip, ExtensionFrame};
 
 use crate::access::Allowed;
@@ -68,8 +68,6 @@ pub(crate) struct Outbox {
     spare: Vec<BytesMut>,
     /// Receivers of requests that were not sent, mostly because no stream was free.
     pub(crate) unsent_requests: Vec<SocketAddr>,
-    /// Receivers of pings for which no stream was free, and to which no other such ping is under way.
-    pub(crate) unsent_pings: Vec<SocketAddr>,
     /// The name of this node while its port is closed. No message then says that it is live.
     pub(crate) withheld_member: Option<MemberId>,
     /// The counters of the same names.
@@ -108,7 +106,6 @@ impl Outbox {
             datagrams: VecDeque::new(),
             spare: Vec::new(),
             unsent_requests: Vec::new(),
-            unsent_pings: Vec::new(),
             withheld_member: None,
             answers_withheld: 0,
             sends_refused: 0,
@@ -199,6 +196,16 @@ impl Outbox {
             self.append((&leave).into(), false);
         }
         self.append(message, false);
+    }
+
+    /// Sends a ping by stream, and beside it one to the port for watches if a refusal would count.
+    pub(crate) fn ping_by_stream(&mut self, env: &Env, to: SocketAddr, ping: MessageRef<'_>) {
+        self.send_by_stream(to, ping);
+        self.open.is_to_suspect =
+            env.protocol.record_at(&to).is_some_and(|it| it.state != MemberState::Alive);
+        if self.streams.has_watch_port && env.protocol.awaits_refusal(env.now, to) {
+            self.ask_by_stream(to, &[], Purpose::PortProbe);
+        }
     }
 
     /// Sends a `Sync` by datagram, with as many of the live `members` as fit.

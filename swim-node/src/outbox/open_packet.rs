@@ -21,6 +21,8 @@ pub(crate) struct OpenPacket {
     pub(crate) has_request: bool,
     pub(crate) has_probe: bool,
     pub(crate) has_fetch: bool,
+    /// Whether the packet has a ping by stream that will probably get no answer.
+    pub(crate) is_to_suspect: bool,
     /// Whether the packet is sent even if that needs a new connection.
     pub(crate) is_urgent: bool,
     /// Start of the last message, if that is a `Gossip`.

@@ -172,13 +172,12 @@ impl Outbox {
         if self.open.has_fetch && purpose == Purpose::Transfer {
             return self.streams.send_fetch(to, packet, self.clock.now());
         }
-        if self.streams.send(to, packet, purpose, self.clock.now()) {
-            return;
+        if purpose == Purpose::Probe {
+            return self.streams.send_ping(to, packet, self.open.is_to_suspect, self.clock.now());
         }
-        match purpose {
-            Purpose::Request => self.unsent_requests.push(to),
-            Purpose::Probe if !self.streams.is_open_to(to, purpose) => self.unsent_pings.push(to),
-            _ => {}
+        let is_sent = self.streams.send(to, packet, purpose, self.clock.now());
+        if !is_sent && purpose == Purpose::Request {
+            self.unsent_requests.push(to);
         }
     }
 }

@@ -41,6 +41,8 @@ const MAX_WAIT: Duration = Duration::from_secs(10);
 /// Timeout for the first byte of the answer to a probe or gossip. A later answer is useless. The
 /// kernel of a frozen host accepts all data, so only an answer shows that the member runs.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Age up to which an unanswered ping stands for a further one, because TCP soon repeats it.
+const FRESH_PING: Duration = Duration::from_secs(2);
 /// Timeout of a whole exchange: all members of a large cluster over a slow link.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time after which a refusal is of no use, because its probe has ended.
@@ -145,6 +147,10 @@ pub(crate) struct OutboundStreams {
     frames: BTreeMap<StreamId, Tracker>,
     /// The packets of the open streams that fetch user events.
     fetches: BTreeMap<StreamId, BytesMut>,
+    /// The receiver and the start of each open stream with a ping.
+    pings: BTreeMap<StreamId, (SocketAddr, Instant)>,
+    /// Receivers of pings for which no stream was free.
+    pub(crate) unsent_pings: Vec<SocketAddr>,
     /// Number of open streams in each set of slots.
     used: [usize; 5],
     next_id: u64,
@@ -190,6 +196,30 @@ impl OutboundStreams {
         }
         self.withheld += 1;
         false
+    }
+
+    /// Sends a ping. A silent member holds its stream for seconds, and many of them must not take
+    /// the streams by which this node reaches the others. So repetitions are left out once streams
+    /// get scarce, and the reserved ones are not for suspects.
+    pub(super) fn send_ping(
+        &mut self,
+        to: SocketAddr,
+        packet: BytesMut,
+        is_suspect: bool,
+        now: Instant,
+    ) {
+        let is_fresh =
+            |&(receiver, start): &(_, Instant)| receiver == to && now < start + FRESH_PING;
+        if self.pings.len() >= FOR_PROBES && self.pings.values().any(is_fresh) {
+            return;
+        }
+        if self.has_slot(Purpose::Probe) && (!is_suspect || self.pings.len() < MAX_REQUESTS) {
+            self.pings.insert(self.next_id(), (to, now));
+            self.open(to, packet, Purpose::Probe);
+        } else {
+            self.withheld += 1;
+            self.unsent_pings.push(to);
+        }
     }
 
     /// Sends a request for user events, unless the same one awaits its answer. The protocol repeats
@@ -310,6 +340,7 @@ impl OutboundStreams {
         let stream = self.open.remove(&id)?;
         self.frames.remove(&id);
         self.fetches.remove(&id);
+        self.pings.remove(&id);
         self.used[stream.purpose.slots().0] -= 1;
         debug_assert_eq!(self.used.iter().sum::<usize>(), self.open.len());
         self.send_waiting(now);
@@ -358,6 +389,21 @@ mod tests {
         assert_eq!(streams.withheld, 250 - 122);
         (0..122).for_each(|id| _ = streams.end(StreamId(id), now));
         assert_eq!([Request, Probe].map(|it| send(streams, it, 50, now)), [48, 16]);
+    }
+
+    #[test]
+    fn suspects_leave_streams_for_other_members() {
+        let (streams, now) = (&mut OutboundStreams::default(), Instant::now());
+        let host = |host| SocketAddr::from(([10, 0, 0, host], 7946));
+        for suspect in (0..50).chain(0..10) {
+            streams.send_ping(host(suspect), BytesMut::new(), true, now);
+        }
+        streams.send_ping(host(50), BytesMut::new(), false, now);
+        streams.send_ping(host(0), BytesMut::new(), true, now + FRESH_PING);
+        assert_eq!(
+            (streams.ready.len(), &streams.unsent_pings[..]),
+            (49, &[48, 49, 0].map(host)[..])
+        );
     }
 
     #[test]

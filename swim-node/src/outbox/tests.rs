@@ -54,8 +54,8 @@ fn kind_of_message_decides_its_stream_slots() {
     let (request, ping) =
         (MessageRef::SyncRequest { from: "n1" }, MessageRef::Ping { seq: 1, from: "n1" });
     let opened = [(&gossip).into(), request, ping].map(|message| {
-        for _ in 0..50 {
-            outbox.send_by_stream(TO, message);
+        for port in 1..=50 {
+            outbox.send_by_stream((TO.ip(), port).into(), message);
             outbox.flush();
         }
         sent(&mut outbox).1.len()
