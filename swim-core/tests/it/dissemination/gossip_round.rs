@@ -94,6 +94,7 @@ fn checks_repair_missed_death_within_seconds() {
 fn two_pings_after_update_carry_view_hash() {
     let hashes = |mechanisms| {
         let mut lone = Lone::settled(4, with(mechanisms));
+        lone.answers([5], 1);
         lone.gossip(1, vec![alive(5)]);
         lone.run(12.0);
         let hash = |(_, _, message): &&(u64, usize, GossipMessage)| {

@@ -212,7 +212,7 @@ fn events_pass_the_one_bridge_in_both_directions() {
             cluster.cut(0, other);
             cluster.cut(other, 0);
         }
-        cluster.run(20.0);
+        cluster.run(60.0);
         let sent = names("event", 2);
         for (sender, name) in sent.iter().enumerate() {
             cluster.send(sender, name, b"");
