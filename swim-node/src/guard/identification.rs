@@ -21,6 +21,7 @@ use crate::join::Joiner;
 use crate::outbox::Outbox;
 use crate::outbox::origin::Origin;
 use crate::outbox::streams::Purpose;
+use crate::unlisted::Absence;
 
 /// Number of repeats of a question that no packet caused.
 const MAX_REPEATS: u32 = 2;
@@ -253,7 +254,10 @@ impl Identification<'_> {
 
     /// Handles the answer of an agent that belongs to this node's cluster.
     fn handle_cluster_member(&mut self, source: SocketAddr, name: &str) -> Identified {
-        if self.env.is_single_node {
+        // A member still sends for a moment after its leave. A join would ask its host without end.
+        let has_just_left = self.env.protocol.record(name).is_some()
+            && self.env.unlisted.absence(name) == Some(Absence::Left);
+        if self.env.is_single_node && !has_just_left {
             return Identified::JoinThrough(source);
         }
         let is_live = self.env.is_live(name);

@@ -10,6 +10,7 @@ use crate::engine::Merger;
 use crate::engine::message::{Dest, MemberIdx};
 use crate::engine::output::{Output, Profile};
 use crate::engine::timers::Timer;
+use crate::member::MemberState;
 use crate::time::Time;
 
 /// An address without a live member, to which this node tries to reconnect.
@@ -132,7 +133,8 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
 }
 
 impl<P: Profile> Engine<P> {
-    /// Starts attempts at the addresses of seeds that have no live member.
+    /// Starts attempts at the addresses of seeds, unless the member there is live or has left. A
+    /// leave ends the attempts, and a later join must not start them again.
     pub(crate) fn remember_seeds<O: Output<P>>(
         &mut self,
         now: Time,
@@ -140,7 +142,7 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let mut silent = seeds.to_vec();
-        silent.retain(|&seed| !self.has_live_member_at(seed));
+        silent.retain(|&seed| !self.has_member_at(seed, |state| state != MemberState::Dead));
         for seed in silent.into_iter().take(MAX_LOST_SEEDS) {
             self.membership.reconnect.insert(seed, false, true);
         }
@@ -152,10 +154,10 @@ impl<P: Profile> Engine<P> {
         self.membership.reconnect.lost.retain(|lost| !lost.is_seed);
     }
 
-    /// Returns true if a live member has this address. O(n).
-    fn has_live_member_at(&self, address: P::Address) -> bool {
-        let mut live = self.cx.table.known().filter(|(_, record)| record.is_live());
-        live.any(|(member, _)| self.cx.table.address(member) == address)
+    /// Returns true if a member in a matching state has this address. O(n).
+    fn has_member_at(&self, address: P::Address, matches: impl Fn(MemberState) -> bool) -> bool {
+        let mut members = self.cx.table.known().filter(|(_, record)| matches(record.state()));
+        members.any(|(member, _)| self.cx.table.address(member) == address)
     }
 
     /// Tries one address: sends this node's record and its view hash.
@@ -165,7 +167,7 @@ impl<P: Profile> Engine<P> {
             return;
         }
         if let Some((address, by_stream)) = self.membership.reconnect.take_due() {
-            if self.has_live_member_at(address) {
+            if self.has_member_at(address, MemberState::is_live) {
                 // Another member took over the address before the former member was marked dead.
                 self.membership.reconnect.drop_address(address);
             } else {

@@ -24,6 +24,8 @@ const FIXED_SEEDS: &[u64] = &[
     644,   // A host moves to the second cluster, and restarts again during its wait.
     21960, // A host returns to its own cluster, whose oldest process is new to it.
     31224, // A restarted seed learns of a member during its fetch from another one.
+    30348, // The last agent gets a packet of a member that has left, and whose host then moves.
+    40484, // The same after a restart of both.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 8;
