@@ -10,6 +10,8 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use swim_core::MemberRecord;
+
 use crate::clock::earliest;
 use crate::env::Env;
 use crate::join::has_live_member;
@@ -40,7 +42,7 @@ struct RememberedMember {
 /// The remembered members that a node still asks after it has found a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Scope {
-    /// It is the oldest process, and gathers a cluster that was stopped with leaves.
+    /// It is the oldest process so far, and gathers a cluster that was stopped with leaves.
     Everybody,
     /// An older process has done that, so only awaited and failed members are left.
     Expected,
@@ -135,10 +137,12 @@ impl Rejoin {
         });
         self.asking.clear();
         let most = self.last_round.clamp(ADDRESSES_PER_ATTEMPT, ADDRESSES_IN_LAST_ROUND);
-        self.last_round = self.last_round.saturating_sub(most);
         // Awaited members get a head start, because their answer can narrow the scope.
+        let has_head_start =
+            is_single_node || self.scope == Some(Scope::Everybody) && self.last_round == 0;
+        self.last_round = self.last_round.saturating_sub(most);
         let is_first = |it: &&RememberedMember| {
-            is_single_node && it.attempts == 0 && absence(&it.name) == Some(Absence::Awaited)
+            has_head_start && it.attempts == 0 && absence(&it.name) == Some(Absence::Awaited)
         };
         let sample = match self.members.iter().take(most).take_while(is_first).count() {
             0 => self.members.len().min(most),
@@ -198,10 +202,7 @@ impl Rejoin {
 
     /// Returns the scope in the cluster that this node has just found. O(n).
     fn choose_scope(&self, env: &Env, seeds: &SeedJoin) -> Scope {
-        let own = env.protocol.local_record().incarnation;
-        let live = env.protocol.records().filter(|it| it.state.is_live());
-        let older =
-            Vec::from_iter(live.filter(|it| it.incarnation >> u32::BITS < own >> u32::BITS));
+        let older = Vec::from_iter(older_members(env));
         let Some(oldest) = older.iter().min_by_key(|it| it.incarnation) else {
             return Scope::Everybody;
         };
@@ -235,6 +236,9 @@ impl Rejoin {
             env.unlisted.set_overtime(time);
         }
         let is_due = self.next_attempt.is_some_and(|at| at <= env.now);
+        if is_due && self.scope == Some(Scope::Everybody) && older_members(env).next().is_some() {
+            self.scope = Some(Scope::Expected);
+        }
         if is_due && self.scope.is_none() && !env.is_single_node {
             self.scope = Some(self.choose_scope(env, seeds));
             if self.scope == Some(Scope::Nobody) {
@@ -247,6 +251,13 @@ impl Rejoin {
             env.unlisted.absence(name)
         })
     }
+}
+
+/// Returns the live members whose process has started before this one. O(n).
+fn older_members(env: &Env) -> impl Iterator<Item = &MemberRecord> {
+    let start = |member: &MemberRecord| member.incarnation >> u32::BITS;
+    let own = start(env.protocol.local_record());
+    env.protocol.records().filter(move |it| it.state.is_live() && start(it) < own)
 }
 
 /// Returns the members to rejoin through: live ones first, then missing, dead and left ones.

@@ -26,6 +26,7 @@ const FIXED_SEEDS: &[u64] = &[
     31224, // A restarted seed learns of a member during its fetch from another one.
     30348, // The last agent gets a packet of a member that has left, and whose host then moves.
     40484, // The same after a restart of both.
+    40542, // Two seeds restart together after a host has moved, and find each other first.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 8;
