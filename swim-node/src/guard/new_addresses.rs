@@ -1,7 +1,8 @@
 //! Holds back updates that place a member at an unvalidated address, until the member answers
 //! there.
 //!
-//! As a result, the protocol sends only to addresses that answered, came by stream, or are seeds.
+//! As a result, the protocol sends only to addresses that answered, came by stream, are stored,
+//! or are seeds.
 
 use std::cmp::Ordering;
 use std::net::SocketAddr;
@@ -100,7 +101,12 @@ impl NewAddresses {
             restore_last_address(&env.protocol, update);
             let Some(address) = new_address(&env.protocol, update) else { return true };
             let location = env.location(update.id, address);
-            let is_accepted = is_member_stream || is_about_sender(env, update.id, address);
+            // A suspect answers no ping, but this node has had its address before the restart.
+            let is_stored_suspect = is_member
+                && update.state == MemberState::Suspect
+                && env.unlisted.unseen_address(update.id) == Some(address);
+            let is_accepted =
+                is_member_stream || is_stored_suspect || is_about_sender(env, update.id, address);
             // If the transport has another peer at this address, a ping decides. The member may
             // just have taken the address over.
             if is_accepted && location != Location::Contradicted {

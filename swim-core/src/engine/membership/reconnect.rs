@@ -53,6 +53,11 @@ impl<A: Copy + PartialEq> Reconnect<A> {
         self.lost.iter().any(|lost| lost.address == address)
     }
 
+    /// Returns true if this node has seen a member fail at this address.
+    pub(crate) fn has_failed(&self, address: A) -> bool {
+        self.lost.iter().any(|lost| lost.address == address && !lost.is_seed)
+    }
+
     /// Stops attempts at an address.
     pub(crate) fn drop_address(&mut self, address: A) {
         self.lost.retain(|lost| lost.address != address);

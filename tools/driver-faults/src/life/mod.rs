@@ -27,6 +27,7 @@ const FIXED_SEEDS: &[u64] = &[
     30348, // The last agent gets a packet of a member that has left, and whose host then moves.
     40484, // The same after a restart of both.
     40542, // Two seeds restart together after a host has moved, and find each other first.
+    31352, // A restarted agent learns of a suspected seed only from its second peer.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 8;
