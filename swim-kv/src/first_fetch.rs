@@ -67,6 +67,8 @@ pub(crate) struct FirstFetch {
     has_gap: bool,
     /// Whether a peer has sent the last page of its heads.
     has_answer: bool,
+    /// Whether the whole sample had answered at the last answer.
+    has_sample: bool,
     /// The versions in the answers that have not arrived.
     missing: BTreeMap<Arc<str>, Stamp>,
     /// The members of the sample that have not answered.
@@ -180,12 +182,21 @@ impl FirstFetch {
         self.source = heads.is_synced.then(|| from.clone());
         self.has_answer = self.last.is_none();
         self.silent.remove(from);
-        let has_sample = asks >= QUICK_ASKS && self.silent.is_empty() || asks >= MAX_SAMPLE_ASKS;
-        // New members that are cut off together must not confirm each other.
-        let has_majority = self.dead.len() <= cx.peer_count();
-        if heads.is_synced || has_sample && has_majority {
+        self.has_sample = asks >= QUICK_ASKS && self.silent.is_empty() || asks >= MAX_SAMPLE_ASKS;
+        if heads.is_synced || self.has_sample && self.has_majority(cx) {
             self.step = Step::Fetching;
         }
+    }
+
+    /// New members that are cut off together must not confirm each other.
+    fn has_majority(&self, cx: &Context<'_>) -> bool {
+        self.dead.len() <= cx.peer_count()
+    }
+
+    /// Returns true if most peers have died, and the keys of the others have arrived.
+    pub(crate) fn has_fetched_from_survivors(&self, cx: &Context<'_>) -> bool {
+        let has_answers = self.has_sample && self.has_answer && cx.peer_count() > 0;
+        has_answers && !self.has_majority(cx) && !self.missing.keys().any(|it| cx.is_peer(it))
     }
 
     /// Returns the synced peer that has announced a further page, as long as it is live.

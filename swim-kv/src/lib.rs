@@ -71,6 +71,7 @@ mod last_heads;
 mod limits;
 mod missing;
 mod owner;
+mod owner_check;
 mod repair;
 mod replica;
 mod replicator;

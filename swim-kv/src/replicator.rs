@@ -20,6 +20,7 @@ use crate::last_heads::LastHeads;
 use crate::limits::{Limits, WriteError};
 use crate::missing::Missing;
 use crate::owner::Owner;
+use crate::owner_check::OwnerCheck;
 use crate::repair::Repair;
 use crate::settling::Settling;
 use crate::signature::Checks;
@@ -39,6 +40,7 @@ pub struct Replicator {
     owner: Owner,
     broadcast: Broadcast,
     first_fetch: FirstFetch,
+    owner_check: OwnerCheck,
     fetcher: Fetcher,
     missing: Missing,
     answers: Answers,
@@ -111,6 +113,23 @@ impl Replicator {
     /// too, so the node need not be [synced](Self::is_synced) yet.
     pub fn has_fetched_from_peer(&self) -> bool {
         self.first_fetch.has_fetched_from_peer()
+    }
+
+    /// Returns true if only the deaths of most peers keep this node from being synced.
+    ///
+    /// For `swim-cluster`; not part of the stable API.
+    #[doc(hidden)]
+    pub fn has_fetched_from_survivors(&self, cx: &Context<'_>) -> bool {
+        self.first_fetch.has_fetched_from_survivors(cx)
+    }
+
+    /// Asks the alive members of which this node has no keys. Repeat the call while it returns true:
+    /// one of them may then still have some.
+    ///
+    /// For `swim-cluster`; not part of the stable API.
+    #[doc(hidden)]
+    pub fn ask_owners(&mut self, cx: &mut Context<'_>) -> bool {
+        self.owner_check.run(cx, &self.store, &self.fetcher)
     }
 
     /// Returns sizes and counters.

@@ -7,7 +7,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use hickory_proto::op::ResponseCode::{NXDomain, NoError, ServFail};
 use swim_catalog::{Catalog, Service, consul};
-use swim_cluster::swim_transport::Network;
+use swim_cluster::swim_transport::{Direction, Faulty, Network, Protocol};
 use swim_cluster::{Node, Options};
 use tokio::time::{sleep, timeout};
 use tower_service::Service as _;
@@ -24,6 +24,8 @@ struct Hosts {
     folder: PathBuf,
     pause: Duration,
     starts: u32,
+    /// The host whose UDP is blocked from its next start on.
+    without_udp: Option<u8>,
 }
 
 /// A member with the service `web`, and one that has the member's name.
@@ -33,8 +35,18 @@ struct Host {
 }
 
 impl Hosts {
+    fn new(test: &str, pause: Duration) -> Self {
+        Self {
+            network: Network::new(),
+            folder: directory(test),
+            pause,
+            starts: 0,
+            without_udp: None,
+        }
+    }
+
     async fn cluster<const N: usize>(test: &str, pause: Duration) -> (Self, [Host; N]) {
-        let mut hosts = Self { network: Network::new(), folder: directory(test), pause, starts: 0 };
+        let mut hosts = Self::new(test, pause);
         let mut running = Vec::new();
         for number in 1..=N as u8 {
             running.push(hosts.start(number).await);
@@ -45,21 +57,35 @@ impl Hosts {
 
     async fn start(&mut self, number: u8) -> Host {
         self.starts += 1;
+        let host = self.start_without_services(number).await;
+        host.add_services().await;
+        host
+    }
+
+    /// The host gets the same boot time as the previous one.
+    async fn start_without_services(&self, number: u8) -> Host {
         let name = format!("n{number}");
         let folder = self.folder.join(&name);
         let builder = Node::builder().name(&name).data_dir(&folder).join([address(1).to_string()]);
         let options =
             Options { boot_epoch: 100 * self.starts, seed: Some(1), ..Options::default() };
         let builder = builder.options(options).tolerate_pause(self.pause);
-        let builder = builder.transport(self.network.bind(address(number)).unwrap());
-        let node = builder.spawn().await.unwrap();
+        let transport = Faulty::new(self.network.bind(address(number)).unwrap(), 1);
+        if self.without_udp == Some(number) {
+            transport.faults().block_protocol(Protocol::Udp, Direction::Both);
+        }
+        let node = builder.transport(transport).spawn().await.unwrap();
         let catalog = Catalog::start(&node, Some(&folder)).await;
-        catalog.configure(vec![Service::new("web", 80), Service::new(name, 81)]).await.unwrap();
         Host { node, catalog }
     }
 }
 
 impl Host {
+    async fn add_services(&self) {
+        let services = vec![Service::new("web", 80), Service::new(self.node.name(), 81)];
+        self.catalog.configure(services).await.unwrap();
+    }
+
     async fn stop(self) {
         self.node.stop_for_restart().await.unwrap();
     }
@@ -207,4 +233,69 @@ async fn stored_instance_stays_until_its_keys_arrive() {
         !seed.catalog.summary().stale
     })
     .await;
+}
+
+/// Restarts five hosts at once. They have no services yet.
+async fn restart_all(test: &str, without_udp: Option<u8>) -> Vec<Host> {
+    let test = format!("{test}-{}", without_udp.unwrap_or(0));
+    let (mut hosts, before) = Hosts::cluster::<5>(&test, 20 * SECOND).await;
+    for host in before {
+        host.stop().await;
+    }
+    hosts.without_udp = without_udp;
+    hosts.starts += 1;
+    let mut running = Vec::new();
+    for number in 1..=5 {
+        running.push(hosts.start_without_services(number).await);
+    }
+    running
+}
+
+#[tokio::test(start_paused = true)]
+async fn blocked_udp_shortens_no_answer_after_restarts() {
+    for (blocked, millis) in [(1, 0), (3, 0), (1, 1_500), (3, 1_500), (5, 1_500)] {
+        let running = restart_all(&format!("no-udp-{millis}"), Some(blocked)).await;
+        sleep(Duration::from_millis(millis)).await;
+        for host in &running {
+            host.add_services().await;
+        }
+        let is_current = |host: &&Host| {
+            let summary = host.catalog.summary();
+            let is_current = summary.synced && !summary.stale;
+            let (name, count) = (host.node.name(), host.catalog.instances("web").len());
+            assert!(!is_current || count == 5, "{name} has {count}: {blocked}, {millis}");
+            is_current
+        };
+        let time = until(|| running.iter().filter(is_current).count() == 5).await;
+        assert!(time < 15 * SECOND, "{time:?}: {blocked}, {millis}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn hosts_without_services_delay_lists_only_briefly() {
+    for (without_udp, seconds) in [(None, 3), (Some(3), 12)] {
+        let running = restart_all("no-services", without_udp).await;
+        let has_lists = |it: &Host| it.catalog.summary().synced && !it.catalog.summary().stale;
+        let time = until(|| running.iter().all(has_lists)).await;
+        assert!(time <= seconds * SECOND, "{time:?} with {without_udp:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn survivors_of_the_first_fetch_give_lists() {
+    let (mut hosts, mut running) = (Hosts::new("first-fetch", 5 * SECOND), Vec::new());
+    for number in 1..=5 {
+        running.push(hosts.start(number).await);
+    }
+    // The last one gets all members with its join.
+    running.swap(1, 4);
+    running[1].node.joined().await.unwrap();
+    for lost in running.split_off(2) {
+        lost.node.abort().await;
+    }
+    let host = &running[1];
+    let seconds = host.seconds_until_lists().await;
+    assert!(seconds < 30, "{seconds} s");
+    assert_eq!(count_records(&host.catalog, "web.service.swim."), 2);
+    assert!(timeout(SECOND, host.node.kv().synced()).await.is_err(), "it may be cut off");
 }

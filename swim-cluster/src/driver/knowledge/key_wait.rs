@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use swim_core::MemberState;
-use swim_kv::Copies;
-use swim_node::{MemberView, Members};
+use swim_kv::Replicator;
+use swim_node::MemberView;
+use swim_node::extension::Context;
 
 /// Time after which a node goes on with the keys that it has. The members that had the others may
 /// be gone for good.
@@ -17,10 +18,9 @@ const JOINT_START: u64 = 10;
 const SEARCH_PAUSE: Duration = Duration::from_millis(250);
 
 /// The keys that a node has at one moment.
-pub(super) struct Keys<'a> {
-    pub(super) members: &'a Members,
-    pub(super) copies: Copies,
-    pub(super) is_synced: bool,
+pub(super) struct Keys<'a, 'node> {
+    pub(super) kv: &'a mut Replicator,
+    pub(super) cx: &'a mut Context<'node>,
     /// Whether members may have come too late for the fetch.
     pub(super) has_latecomers: bool,
 }
@@ -42,33 +42,49 @@ impl KeyWait {
         Self { search_time, began: None, next_search: None, is_over: false }
     }
 
-    pub(super) fn follow(&mut self, awaits_members: bool, keys: &Keys<'_>, now: Instant) {
+    pub(super) fn follow(
+        &mut self,
+        awaits_members: bool,
+        has_fetched: bool,
+        keys: &mut Keys<'_, '_>,
+    ) {
         if self.is_over || awaits_members {
             self.began = None;
             return;
         }
+        let now = keys.cx.now();
         let lasted = now - *self.began.get_or_insert(now);
-        let is_fetching = !keys.is_synced && lasted < MAX_FETCH_TIME;
+        let is_fetching = !has_fetched && lasted < MAX_FETCH_TIME;
         if !is_fetching && self.next_search.is_none_or(|due| due <= now) {
-            self.is_over = lasted >= self.search_time || !keys.are_more_expected();
+            self.is_over = lasted >= self.search_time || !keys.search();
             self.next_search = Some(now + SEARCH_PAUSE);
+        }
+        if let Some(due) = self.next_search.filter(|_| !self.is_over && !is_fetching) {
+            keys.cx.wake_at(due);
         }
     }
 }
 
-impl Keys<'_> {
+impl Keys<'_, '_> {
     /// Returns true if a live member may have keys, although no peer has sent any. That happens
     /// when several members restart: peers lose their copies, and owners their keys.
-    fn are_more_expected(&self) -> bool {
-        let own = self.members.views().local();
-        let others = || self.members.views().live().filter(|it| it.name() != own.name());
+    fn search(&mut self) -> bool {
+        let members = self.cx.members();
+        let own = members.views().local();
+        let others = || members.views().live().filter(|it| it.name() != own.name());
         let start = |member: &MemberView| member.incarnation() >> u32::BITS;
         let is_joint = |it: &MemberView| start(it) + JOINT_START >= start(own);
         // A peer that has not restarted has sent the keys of the suspected members.
         let has_older = others().any(|it| it.state() == MemberState::Alive && !is_joint(it));
         let is_silent = |it: &MemberView| it.state() == MemberState::Suspect && !has_older;
         let is_unsettled = |it: &MemberView| is_silent(it) || it.age() < PUBLISH_TIME;
-        (self.has_latecomers || others().any(|it| is_silent(it) || is_joint(it)))
-            && others().any(|it| self.copies.of(it.name()).is_none() && is_unsettled(it))
+        if !self.has_latecomers && !others().any(|it| is_silent(it) || is_joint(it)) {
+            return false;
+        }
+        if others().any(|it| self.kv.copies().of(it.name()).is_none() && is_unsettled(it)) {
+            return true;
+        }
+        // All have had the time to publish, but the network may have lost that.
+        self.kv.ask_owners(self.cx)
     }
 }

@@ -112,22 +112,26 @@ impl Tracker {
 
     /// Advances both waits. Returns the keys that clients can get.
     fn follow_keys(&mut self, core: &mut NodeCore, now: Instant) -> Fetched {
-        let fetch = core.with_extension(now, |kv: &mut Replicator, _| {
-            (kv.is_synced(), kv.has_fetched_from_peer(), kv.copies().clone())
-        });
-        let Some((is_synced, has_one_peer, copies)) = fetch else { return Fetched::Nothing };
         let members = core.members();
         let has_latecomers = self.progress.knowledge != Knowledge::Fetching
             || members.live_count() > self.first_members;
-        let keys = Keys { members, copies, is_synced, has_latecomers };
         let lacks_members = match core.former() {
             Former::Late(_) => true,
             // A node that was cut off before its restart has given up the others in error.
             Former::Absent => self.restarted.is_some() && members.live_count() <= 1,
             Former::Gone | Former::Nobody => false,
         };
-        self.for_clients.follow(lacks_members, &keys, now);
-        self.for_handlers.follow(members.awaits_members(), &keys, now);
+        let awaits_members = members.awaits_members();
+        let fetch = core.with_extension(now, |kv: &mut Replicator, cx| {
+            let is_synced = kv.is_synced();
+            // Clients get no instances of dead members, whether these have failed or are cut off.
+            let has_live_keys = is_synced || kv.has_fetched_from_survivors(cx);
+            let keys = &mut Keys { kv, cx, has_latecomers };
+            self.for_clients.follow(lacks_members, has_live_keys, keys);
+            self.for_handlers.follow(awaits_members, is_synced, keys);
+            (is_synced, kv.has_fetched_from_peer())
+        });
+        let Some((is_synced, has_one_peer)) = fetch else { return Fetched::Nothing };
         if self.for_clients.is_over {
             Fetched::Everything
         } else if is_synced {

@@ -1,0 +1,71 @@
+//! Asks the members of which this node has no keys whether they have any.
+//!
+//! A member without keys publishes nothing, which looks like a lost announcement. Only its own
+//! answer shows the difference. The question is that of a first fetch, which all releases answer.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use swim_node::extension::{Context, Need};
+use swim_node::swim_core::{MemberId, MemberState};
+
+use crate::fetch::Fetcher;
+use crate::frame::{Frame, Request, Scope};
+use crate::send::{send, send_reliably};
+use crate::store::Store;
+
+/// Most members that are asked. Each answer has all heads of its sender, and so covers others too.
+const MAX_OWNERS: usize = 16;
+/// Pause between two questions to one member.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// The members that were asked, each with the time of its next question until it has answered.
+#[derive(Debug, Default)]
+pub(crate) struct OwnerCheck {
+    asked: BTreeMap<MemberId, Option<Instant>>,
+}
+
+impl OwnerCheck {
+    /// Sends the questions that are due. Returns true while an answer or the first keys of an alive
+    /// member are missing. O(n log n).
+    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store, fetcher: &Fetcher) -> bool {
+        let alive = cx.members().views().iter().filter(|it| it.state() == MemberState::Alive);
+        let mut owners = Vec::from_iter(alive.map(|it| it.name()));
+        owners.retain(|name| store.get(name).is_none() && cx.is_peer(name));
+        if owners.iter().any(|name| fetcher.is_wanted(name)) {
+            return true;
+        }
+        // Each node begins after its own name, so that no member gets the questions of all.
+        let first = owners.partition_point(|name| *name < cx.name().as_str());
+        owners.rotate_left(first);
+        let owners = Vec::from_iter(owners.into_iter().take(MAX_OWNERS).map(MemberId::from));
+        self.asked.retain(|member, _| owners.contains(member));
+
+        let question = Frame::Buckets(Scope::All, Vec::new()).encode();
+        for owner in owners {
+            match self.asked.get(&owner) {
+                None => send(cx, &owner, &question),
+                Some(Some(due)) if *due <= cx.now() => {
+                    send(cx, &owner, &question);
+                    fetch_by_stream(cx, &owner);
+                }
+                Some(_) => continue,
+            }
+            self.asked.insert(owner, Some(cx.now() + PAUSE));
+        }
+        self.asked.values().any(Option::is_some)
+    }
+
+    /// Notes that a member has sent all its heads.
+    pub(crate) fn handle_answer(&mut self, from: &MemberId) {
+        if let Some(next_question) = self.asked.get_mut(from) {
+            *next_question = None;
+        }
+    }
+}
+
+/// Gets the keys of an owner before probes have shown that UDP is blocked.
+fn fetch_by_stream(cx: &mut Context<'_>, owner: &MemberId) {
+    let requests = vec![Request { member: owner.as_str(), history: 0, version: 0 }];
+    send_reliably(cx, owner, &Frame::Fetch { need: Need::Reliable, requests }.encode());
+}
