@@ -427,8 +427,8 @@ impl Joiner {
     }
 
     pub(crate) fn handle_member_event(&mut self, event: &ProtocolEvent, now: Instant) {
-        if event.kind == EventKind::Left && !event.reason.is_removal() {
-            self.seeds.handle_left_member(event.address, now);
+        if matches!(event.kind, EventKind::Left | EventKind::Died) && !event.reason.is_removal() {
+            self.seeds.handle_gone_member(event.address, now);
         }
     }
 

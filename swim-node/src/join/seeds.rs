@@ -364,8 +364,9 @@ impl SeedJoin {
         }
     }
 
-    /// Looks up the seeds soon if the member that left was one of them.
-    pub(crate) fn handle_left_member(&mut self, address: SocketAddr, now: Instant) {
+    /// Looks up the seeds soon if the member that left or died was one of them. It may return under
+    /// another name, which no attempt to reconnect accepts.
+    pub(crate) fn handle_gone_member(&mut self, address: SocketAddr, now: Instant) {
         if self.has_address(&address) {
             self.lookups.handle_loss(&mut self.random, now);
         }

@@ -17,8 +17,8 @@ pub(super) const LOOKUP_IN_CLUSTER: Duration = Duration::from_secs(60);
 /// Time between two lookups in a cluster if all seeds are found by multicast. It is longer because
 /// every node of the segment answers each lookup.
 pub(super) const LOOKUP_ON_SEGMENT: Duration = Duration::from_secs(600);
-/// Shortest time from the leave of a seed, or the loss of all members, to the next lookup; the
-/// longest is twice that. A seed that restarts without seeds of its own is a single-node cluster
+/// Shortest time from the leave or death of a seed, or the loss of all members, to the next lookup;
+/// the longest is twice that. A seed that restarts without seeds of its own is a single-node cluster
 /// until another node joins through it.
 pub(super) const LOOKUP_AFTER_LOSS: Duration = Duration::from_secs(5);
 
@@ -92,7 +92,7 @@ impl LookupSchedule {
         self.has_just_joined = usual_pause <= LOOKUP_IN_CLUSTER;
     }
 
-    /// Brings the next lookup forward, because a seed has left or all members are lost.
+    /// Brings the next lookup forward, because a seed is gone or all members are lost.
     pub(super) fn handle_loss(&mut self, random: &mut Random, now: Instant) {
         let soon = now + random.delay(LOOKUP_AFTER_LOSS);
         self.next = self.next.map(|at| at.min(soon));
