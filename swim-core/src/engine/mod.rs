@@ -166,7 +166,19 @@ impl<P: Profile> Engine<P> {
             self.detection.receive_clock.record_message(now);
         }
         if let Some(sender) = source.member.filter(|_| self.detection.crashes.has_evidence()) {
-            self.prober(out).record_packet(sender);
+            match message {
+                Message::Ping { .. }
+                | Message::Ack { .. }
+                | Message::PingReq { .. }
+                | Message::Nack { .. }
+                | Message::SyncRequest => self.prober(out).record_packet(sender),
+                Message::Gossip(_)
+                | Message::Sync(_)
+                | Message::Digest(_)
+                | Message::Delta { .. } => {
+                    self.handle_unnamed_packet(now, sender, out);
+                }
+            }
         }
         if let (Some(sender), Message::Ping { .. } | Message::Gossip(_)) = (source.member, &message)
         {
@@ -175,6 +187,9 @@ impl<P: Profile> Engine<P> {
         match message {
             Message::Ping { seq } => self.handle_ping(&source, seq, out),
             Message::Ack { seq, member, coordinate } => {
+                if self.has_crash_evidence() || !self.detection.relays.open.is_empty() {
+                    self.check_name_in_ack(now, &source, seq, member, out);
+                }
                 self.prober(out).handle_ack(now, &source, seq, member, coordinate);
             }
             Message::PingReq { seq, target } => {

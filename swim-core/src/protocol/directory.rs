@@ -135,6 +135,17 @@ impl Directory {
         candidates.filter_map(rank).min().map(|(_, at)| MemberIdx(at))
     }
 
+    /// Returns all live members at an address, in the order of their indices.
+    pub(super) fn live_at(&self, cards: &[Card], address: &SocketAddr) -> Vec<MemberIdx> {
+        let is_there = |at: &&u32| {
+            card(cards, **at).is_some_and(|it| it.address == *address && it.state.is_live())
+        };
+        let candidates = self.by_address.iter_hash(self.hasher.address(address));
+        let mut live: Vec<_> = candidates.filter(is_there).copied().map(MemberIdx).collect();
+        live.sort_unstable();
+        live
+    }
+
     /// Updates the index of addresses after a profile was added or changed.
     pub(super) fn moved(&mut self, cards: &[Card], member: MemberIdx, from: Option<&SocketAddr>) {
         let Some(address) = card(cards, member.0).map(|member| &member.address) else { return };

@@ -6,6 +6,7 @@ mod action_ref;
 mod builder;
 mod changes;
 mod clock;
+mod connections;
 mod directory;
 mod dispatch;
 mod force_leave;
@@ -39,7 +40,7 @@ use pending_replies::PendingReplies;
 use profile::Card;
 
 use crate::config::{AdvancedGossipConfig, Config, GossipConfig, Options, Timers};
-use crate::engine::{Connection, Engine, MemberIdx, Profile as _, Update, first_incarnation};
+use crate::engine::{Engine, MemberIdx, Profile as _, Update, first_incarnation};
 use crate::error::MetadataError;
 use crate::member::{Member, MemberId, MemberState};
 use crate::time::Time;
@@ -232,34 +233,6 @@ impl GossipProtocol {
     /// Like [`handle_timeout`](Self::handle_timeout), but passes each action to `act`.
     pub fn handle_timeout_ref(&mut self, now: Instant, act: &mut dyn FnMut(ActionRef<'_>)) {
         self.drive_ref(now, act, |engine, now, out| engine.handle_timeout(now, out));
-    }
-
-    /// Handles the result of a stream to the member at `address`. With these reports, a crashed
-    /// process is known within a second, and not only after the [tolerated
-    /// pause](Builder::tolerate_pause). Keep an idle stream to another member and report its
-    /// close, and report each stream that was refused or answered.
-    pub fn handle_connection(
-        &mut self,
-        address: SocketAddr,
-        connection: Connection,
-    ) -> Vec<GossipAction> {
-        let Some(member) = self.directory.at(self.engine.profiles(), &address) else {
-            return Vec::new();
-        };
-        self.drive(|engine, now, out| engine.handle_connection(now, member, connection, out))
-    }
-
-    /// Returns true if a refusal at this address would confirm a crash now.
-    pub fn awaits_refusal(&self, now: Instant, address: SocketAddr) -> bool {
-        let member = self.directory.at(self.engine.profiles(), &address);
-        let now = self.clock.to_time(now);
-        member.is_some_and(|member| self.engine.awaits_refusal(now, member))
-    }
-
-    /// Returns true if [`Connection::Received`] could have an effect now.
-    #[inline]
-    pub fn has_crash_evidence(&self) -> bool {
-        self.engine.has_crash_evidence()
     }
 
     /// Starts a comparison of views with a random member.

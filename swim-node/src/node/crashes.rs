@@ -5,11 +5,16 @@
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use swim_core::{Connection, Seq};
+use swim_core::{Connection, GossipMessage, MessageRef, Seq};
+use swim_wire::Messages;
 
+use crate::env::has_name;
+use crate::guard::packet::{Packet, Via};
+use crate::guard::rules::{Name, rule};
 use crate::node::NodeCore;
 use crate::outbox::streams::{OpenStream, Purpose};
 use crate::transport::{StreamFailure, StreamId};
+use crate::watcher::StreamEnd;
 
 impl NodeCore {
     /// Handles an open stream [to a port for watches](crate::OutboundStream::is_to_watch_port), at
@@ -17,6 +22,7 @@ impl NodeCore {
     pub fn handle_watch_port(&mut self, now: Instant, id: StreamId, names: &[String]) -> bool {
         self.input(now, |node| {
             let Some(&mut stream) = node.outbox.streams.get_mut(id) else { return false };
+            node.report_certificate(&stream, names);
             let Self { env, watcher, .. } = node;
             if let (Some(watcher), Some(member)) =
                 (watcher, env.proved_member_at(names, &stream.to))
@@ -60,11 +66,11 @@ impl NodeCore {
             self.report(stream.to, Connection::NotOpened);
         }
         let is_evidence = self.is_evidence(stream);
-        if let Some(watcher) = self.watcher.as_mut().filter(|_| is_evidence)
-            && let Some(connection) =
-                watcher.handle_stream_end(&self.env, self.view.members(), id, stream, failure)
-        {
-            self.report(stream.to, connection);
+        let Some(watcher) = self.watcher.as_mut().filter(|_| is_evidence) else { return };
+        match watcher.handle_stream_end(&self.env, self.view.members(), id, stream, failure) {
+            Some(StreamEnd::Refused) => self.report(stream.to, Connection::Refused),
+            Some(StreamEnd::ClosedBy(name)) => self.report_of(&name, stream.to, Connection::Closed),
+            None => {}
         }
     }
 
@@ -76,11 +82,70 @@ impl NodeCore {
         }
     }
 
-    /// Reports a packet, because frames, events and queries outweigh refusals too.
+    /// Reports the names that a peer has proved at its port for watches. A pattern that matches the
+    /// member fits a successor too, and so shows nothing.
+    fn report_certificate(&mut self, stream: &OpenStream, names: &[String]) {
+        for name in names {
+            self.report_of(name, stream.to, Connection::Received);
+            self.report_of(name, stream.to, Connection::Accepted);
+        }
+        if stream.purpose == Purpose::PortProbe && !names.is_empty() {
+            let env = &mut self.env;
+            let is_valid_for = |name: &str| has_name(&*env.transport, names, name);
+            env.actions.extend(env.protocol.handle_certificate(stream.to, &is_valid_for));
+        }
+    }
+
+    /// Reports the acks of an unknown agent at the address of a member that may have crashed. The
+    /// rest of its packet is dropped, because the agent may belong to another cluster.
+    #[cold]
+    pub(super) fn report_unknown_agent(&mut self, address: SocketAddr, messages: &Messages<'_>) {
+        let env = &mut self.env;
+        if !env.protocol.awaits_refusal(env.now, address) {
+            return;
+        }
+        for message in messages.iter() {
+            if let MessageRef::Ack { seq, from } | MessageRef::LocatedAck { seq, from, .. } =
+                message
+            {
+                let ack = GossipMessage::Ack { seq, from: from.into() };
+                env.actions.extend(env.protocol.handle_message(address, ack));
+            }
+        }
+    }
+
+    /// Reports the member that names itself in a packet, because the protocol does not get each
+    /// message.
+    #[inline]
+    pub(super) fn report_sender(&mut self, packet: &Packet, messages: &Messages<'_>) {
+        if !self.env.protocol.has_crash_evidence() {
+            return;
+        }
+        let is_acceptance = matches!(packet.via, Via::Answer { .. })
+            && self.watcher.is_some()
+            && !self.outbox.streams.has_watch_port;
+        for message in messages.iter() {
+            let (Name::Sender(name) | Name::Author(name)) = rule(message).name else { continue };
+            self.report_of(name, packet.from, Connection::Received);
+            if is_acceptance {
+                self.report_of(name, packet.from, Connection::Accepted);
+            }
+        }
+    }
+
+    /// Reports a packet, because frames, events and queries outweigh refusals too. Call it after the
+    /// messages of the packet, which may show a successor.
     #[inline]
     pub(super) fn report_packet(&mut self, from: SocketAddr) {
         if self.env.protocol.has_crash_evidence() {
             self.report(from, Connection::Received);
+        }
+    }
+
+    /// Reports a result for the member `name`, if it lives at that address.
+    fn report_of(&mut self, name: &str, address: SocketAddr, connection: Connection) {
+        if self.env.live_address(name) == Some(address) {
+            self.env.actions.extend(self.env.protocol.handle_connection_of(name, connection));
         }
     }
 

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use crate::nodes::{addr, next_origin, transport, until};
 use crate::support::Authority;
 
-fn identity(authority: &Authority, name: &str, rule: NameRule) -> Identity {
+pub(crate) fn identity(authority: &Authority, name: &str, rule: NameRule) -> Identity {
     let [certificate, key] = authority.issue(name, |params| {
         if name.contains("://") {
             params.subject_alt_names = vec![SanType::URI(name.try_into().expect("a URI"))];

@@ -5,13 +5,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use swim_cluster::diagnostics::WatchState;
-use swim_cluster::{MemberState, Node};
-use swim_quic::{Mode, QuicTransport};
+use swim_cluster::{MemberState, Node, Options};
+use swim_quic::{Mode, NameRule, QuicTransport};
 use swim_transport::{Hooked, Hooks, Network, Transport, WatchPort};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep};
 
 use crate::nodes::{addr, cluster, transport};
+use crate::shared_identities::identity;
 use crate::support::Authority;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -31,6 +32,35 @@ async fn crash_is_known_within_a_second_in_each_mode() {
         nodes.remove(3).abort().await;
         sleep(SECOND).await;
         assert_eq!(count_dead(&nodes), [1; 3], "{modes:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn successor_with_a_certificate_hides_no_crash() {
+    for is_shared in [false, true] {
+        let (network, authority) = (Network::new(), Authority::new());
+        let shared = identity(&authority, "*.swim.default.svc", NameRule::Shared);
+        let start = async |number: u8, name: String| {
+            let identity = if is_shared { shared.clone() } else { authority.identity(&name) };
+            let node = Node::builder()
+                .name(name)
+                .transport(transport(&network, number, identity, Mode::Require))
+                .options(Options { seed: Some(number.into()), ..Options::lan() })
+                .join([addr(1).to_string()]);
+            node.spawn().await.unwrap()
+        };
+        let mut nodes = Vec::new();
+        for number in 1..=4 {
+            nodes.push(start(number, format!("n{number}")).await);
+        }
+        for (run, gap) in [0, 100, 250, 350].map(Duration::from_millis).into_iter().enumerate() {
+            sleep(15 * SECOND).await;
+            nodes.remove(3).abort().await;
+            sleep(gap).await;
+            nodes.push(start(4, format!("run-{run}")).await);
+            sleep(2 * SECOND - gap).await;
+            assert_eq!(count_dead(&nodes[..3]), [run + 1; 3], "{gap:?}, shared: {is_shared}");
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod firewalls;
 mod isolation;
+mod new_names;
 mod proxies;
 mod round_trip;
 mod shortages;

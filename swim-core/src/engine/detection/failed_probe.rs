@@ -16,6 +16,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         };
         let member = probe.member;
         self.cx.stats.probes_failed += 1;
+        self.credit_unnamed_packet(member);
         probe.relays().silent().for_each(|it| self.detection.contacts.record_silent_relay(now, it));
         if probe.stream.is_refused {
             // The report may have arrived after the refusal.

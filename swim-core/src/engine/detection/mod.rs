@@ -27,6 +27,7 @@ pub(crate) mod relay;
 pub(crate) mod reprobe;
 pub(crate) mod rtt;
 pub(crate) mod stream_fallback;
+mod successor;
 pub(crate) mod suspicion;
 pub(crate) mod verdict;
 

@@ -219,7 +219,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let checks_verdicts = self.cx.checks_verdicts();
         let Context { table, rng, config, .. } = self.cx;
         let (wanted, live) = (config.indirect_probes, table.ring.members());
-        let is_alive = |relay| relay != target && table.state(relay) == Some(MemberState::Alive);
+        let is_alive = |relay| {
+            // A successor would connect to itself, which confirms nothing.
+            let is_successor = || shows_crash && table.address(relay) == table.address(target);
+            relay != target && table.state(relay) == Some(MemberState::Alive) && !is_successor()
+        };
         let mut relays = Sample::new();
         for relay in self.detection.contacts.preferred_relays(now, config.probe_interval) {
             if !checks_verdicts || relays.len() == wanted.div_ceil(2) {

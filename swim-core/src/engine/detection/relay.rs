@@ -70,6 +70,12 @@ impl<A> Relays<A> {
         self.open.iter().any(|relay| relay.target == target && is_for_stream(relay.asker_seq))
     }
 
+    /// Returns the target of an open ping, if its member waits for the result of a stream.
+    pub(super) fn target_of_stream_request(&self, seq: u64) -> Option<MemberIdx> {
+        let relay = &self.open[self.by_seq(seq)?];
+        is_for_stream(relay.asker_seq).then_some(relay.target)
+    }
+
     /// Closes all pings to a member that is gone.
     pub(crate) fn close_to(&mut self, target: MemberIdx, deadlines: &mut Deadlines) {
         while let Some(place) = self.open.iter().position(|relay| relay.target == target) {
@@ -205,6 +211,24 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.cx.transmit(Dest::Address(relay.asker), ack, self.out);
     }
 
+    /// Pings a target again for the members that check its crash, and delays the answers to them.
+    /// They take this node for a silent relay meanwhile, which delays their verdicts.
+    pub(super) fn repeat_stream_requests(&mut self, now: Time, target: MemberIdx) {
+        let delay = formulas::nack_delay(self.indirect_timeout());
+        for relay in &mut self.detection.relays.open {
+            if relay.target != target || !is_for_stream(relay.asker_seq) {
+                continue;
+            }
+            let (to, seq) = (Dest::Member(target), relay.seq);
+            self.cx.deadlines.cancel(relay.timer);
+            relay.timer = self.cx.arm(Timer::Relay(seq), now, delay, self.out);
+            self.cx.transmit(to, Message::Ping { seq }, self.out);
+            if self.cx.config.mechanisms.stream_ping && self.cx.budget.take_relay_stream() {
+                self.cx.send_by_stream(to, Message::Ping { seq }, self.out);
+            }
+        }
+    }
+
     /// Sends an ack to each member that would get a refusal, because the target has sent a packet
     /// since. Its firewall may reject the pings themselves.
     pub(super) fn answer_refused_requests(&mut self, target: MemberIdx) {
@@ -219,6 +243,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Sends the nack when the timer of a relayed ping fires for the first time. The second time,
     /// the ping is closed, because the requesting member has stopped waiting.
     pub(crate) fn relay_timed_out(&mut self, now: Time, seq: u64) {
+        if let Some(target) = self.detection.relays.target_of_stream_request(seq) {
+            self.credit_unnamed_packet(target);
+        }
         let Some(place) = self.detection.relays.by_seq(seq) else { return };
         if self.detection.relays.open[place].nacked {
             self.detection.relays.close(place, &mut self.cx.deadlines);

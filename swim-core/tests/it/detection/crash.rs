@@ -7,14 +7,14 @@ use crate::support::id;
 use crate::support::lone::{Lone, claim, ping};
 
 /// Returns a node with `others` members, which has had a stream to member 1 until now.
-fn watching(others: usize) -> Lone {
+pub(super) fn watching(others: usize) -> Lone {
     let mut lone = Lone::settled(others, Options::lan());
     lone.connection(1, Accepted);
     lone
 }
 
 /// Lets the host of member 1 refuse a connection. Each relay answers with this kind of nack.
-fn refuse(lone: &mut Lone, nack: fn(u64) -> Seq) {
+pub(super) fn refuse(lone: &mut Lone, nack: fn(u64) -> Seq) {
     refuse_at(lone, 1, Refused, nack, None);
 }
 
@@ -40,7 +40,7 @@ fn refuse_at(
 }
 
 /// Returns a node whose watch of member 1 has just been closed, and which that member ignores.
-fn closed(others: usize) -> Lone {
+pub(super) fn closed(others: usize) -> Lone {
     let mut lone = watching(others);
     lone.silence(1);
     lone.connection(1, Closed);

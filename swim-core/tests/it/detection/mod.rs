@@ -16,5 +16,6 @@ mod reprobe;
 mod stream_fallback;
 mod stream_fallback_limits;
 mod stream_fallback_per_member;
+mod successor;
 mod suspicion;
 mod tolerated_pause;
