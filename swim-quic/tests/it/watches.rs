@@ -53,13 +53,16 @@ async fn successor_with_a_certificate_hides_no_crash() {
         for number in 1..=4 {
             nodes.push(start(number, format!("n{number}")).await);
         }
-        for (run, gap) in [0, 100, 250, 350].map(Duration::from_millis).into_iter().enumerate() {
+        // The seed knows no member after its restart, and so grants no watch.
+        let restarts = [(4, 0), (4, 100), (4, 250), (4, 350), (1, 0), (1, 100)];
+        for (run, (number, gap)) in restarts.into_iter().enumerate() {
+            let (place, gap) = (usize::from(number - 1), Duration::from_millis(gap));
             sleep(15 * SECOND).await;
-            nodes.remove(3).abort().await;
+            nodes[place].abort().await;
             sleep(gap).await;
-            nodes.push(start(4, format!("run-{run}")).await);
+            nodes[place] = start(number, format!("run-{run}")).await;
             sleep(2 * SECOND - gap).await;
-            assert_eq!(count_dead(&nodes[..3]), [run + 1; 3], "{gap:?}, shared: {is_shared}");
+            assert_eq!(count_dead(&nodes[1..3]), [run + 1; 2], "{gap:?}, shared: {is_shared}");
         }
     }
 }
