@@ -37,8 +37,7 @@ fn live(node: &Node) -> Vec<String> {
     node.members().live().map(|it| it.name.clone()).collect()
 }
 
-/// Restarts the last member after each of these milliseconds, and checks all lists 2 s after each
-/// crash.
+/// Restarts the last member after each of these milliseconds. Each crash must be known within 2 s.
 async fn restart(
     network: &Network,
     nodes: &mut Vec<Node>,
@@ -54,6 +53,11 @@ async fn restart(
         sleep(2 * SECOND - gap).await;
         let mut running: Vec<_> = nodes.iter().map(Node::name).collect();
         running.sort_unstable();
+        for listed in nodes.iter().flat_map(live) {
+            assert!(running.contains(&&*listed), "{listed} is live after a gap of {gap:?}");
+        }
+        // Gossip can miss a member, which then learns of the join by a comparison.
+        sleep(12 * SECOND).await;
         for node in &*nodes {
             assert_eq!(live(node), running, "at {}", node.name());
             let mut events = node.events_from(0);
@@ -61,7 +65,6 @@ async fn restart(
                 assert!(event.kind != EventKind::Died || !running.contains(&&*event.name));
             }
         }
-        sleep(12 * SECOND).await;
     }
 }
 
