@@ -202,6 +202,9 @@ impl Generator {
         step.hosts.insert(MemberIdx(0));
         if self.rng.chance(0.6) {
             step.lasts = Some(duration(self.pause() + self.between(15.0, 50.0)));
+        } else if matches!(family, Family::Restart) && self.rng.chance(0.5) {
+            // The next process starts while the others check the crash.
+            step.lasts = Some(duration(self.between(0.0, 0.5)));
         }
         self.schedule.steps.push(step);
     }

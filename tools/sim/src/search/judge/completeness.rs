@@ -59,9 +59,7 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Reports 
             };
             let took = longest_in(&connected, listed.start);
             let start = last_renewal(history, process, &name, &listed);
-            // The host of a successor refuses no connection.
-            let is_replaced = history.running(subject, listed.start + CRASH).is_some();
-            let lacks_evidence = is_replaced || schedule.is_behind_proxy(subject, listed.start);
+            let lacks_evidence = schedule.is_behind_proxy(subject, listed.start);
             let is_silent = ending == Ending::PowerOff || ending == Ending::Crash && lacks_evidence;
             let quick = if is_silent { pause + SILENT_HOST } else { CRASH };
             let fault = only_fault(schedule, listed.start..listed.start + quick);
