@@ -199,8 +199,8 @@ impl OutboundStreams {
     }
 
     /// Sends a ping. A silent member holds its stream for seconds, and many of them must not take
-    /// the streams by which this node reaches the others. So repetitions are left out once streams
-    /// get scarce, and the reserved ones are not for suspects.
+    /// the streams by which this node reaches the others. So the reserved streams are not for
+    /// suspects. Once streams get scarce, repetitions are left out, and suspects get less time.
     pub(super) fn send_ping(
         &mut self,
         to: SocketAddr,
@@ -216,6 +216,12 @@ impl OutboundStreams {
         if self.has_slot(Purpose::Probe) && (!is_suspect || self.pings.len() < MAX_REQUESTS) {
             self.pings.insert(self.next_id(), (to, now));
             self.open(to, packet, Purpose::Probe);
+            if is_suspect
+                && self.pings.len() > MAX_REQUESTS / 2
+                && let Some((stream, _)) = self.ready.back_mut()
+            {
+                stream.first_byte_timeout = FRESH_PING;
+            }
         } else {
             self.withheld += 1;
             self.unsent_pings.push(to);
