@@ -93,10 +93,12 @@ impl Identity {
         let separate = separate.into_iter().flatten().map(|it| (IdentityPart::RevocationLists, it));
         let mut warnings = explanation::of_authorities(&trusted);
         let known = [trusted, given].concat();
+        let mut parsed = revocation::Lists::default();
         for (part, list) in lists.chain(separate) {
-            let added = rules.revocations.add_list(&list, &known);
+            let added = parsed.add(&list, &known);
             warnings.extend(added.map_err(|why| IdentityFlaw::new(part, why))?);
         }
+        rules.revocations.add_lists(&parsed);
         let (trust, own) = (Arc::new(Trust::new(rules)), Arc::new(own));
         let (certified, file_warnings) = (Arc::new(certified), warnings.into());
         Self { trust, certified, own, secret, file_warnings }.with_rules(|_| {}).check()

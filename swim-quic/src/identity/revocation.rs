@@ -6,7 +6,11 @@
 use std::collections::BTreeSet;
 
 use rustls::pki_types::CertificateDer;
-use x509_parser::oid_registry::OID_X509_EXT_ISSUER;
+use x509_parser::num_bigint::BigUint;
+use x509_parser::oid_registry::{
+    OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER, OID_X509_EXT_ISSUER,
+    OID_X509_EXT_ISSUER_DISTRIBUTION_POINT,
+};
 use x509_parser::revocation_list::CertificateRevocationList;
 use x509_parser::x509::ReasonCode;
 
@@ -38,9 +42,76 @@ impl Revocations {
         self.serials.extend(entry.serials);
     }
 
+    /// Adds the entries of the lists, but for the holds that a later delta list has released.
+    pub(super) fn add_lists(&mut self, Lists(lists): &Lists) {
+        for list in lists {
+            let mut revoked = list.revoked.clone();
+            for later in lists.iter().filter(|it| it.is_after(list)) {
+                for serial in later.released.intersection(&list.on_hold) {
+                    revoked.remove(serial);
+                }
+            }
+            self.lists.insert((list.issuer.clone(), revoked));
+        }
+    }
+
+    pub(super) fn has_name(&self, name: &str) -> bool {
+        let name = name.to_ascii_lowercase();
+        self.names.contains(&name) || self.patterns.iter().any(|pattern| covers(pattern, &name))
+    }
+
+    /// Returns the first link of a chain that is revoked.
+    pub(super) fn find<'a>(&self, certificate: &'a Certificate) -> Option<&'a Link> {
+        let mut names = certificate.full_names.iter().chain(certificate.names.iter());
+        if names.any(|name| self.has_name(name)) {
+            return certificate.path.first();
+        }
+        let mut links = certificate.path.iter().enumerate();
+        links.find(|(at, link)| self.has_link(link, *at > 0)).map(|(_, link)| link)
+    }
+
+    fn has_link(&self, link: &Link, is_authority: bool) -> bool {
+        // Many roots have the serial number 1, and so has the first certificate that they issue.
+        let is_distinct = !(is_authority && link.is_root()) || link.serial.is_unique();
+        let is_listed = |(issuer, serials): &(String, BTreeSet<Serial>)| {
+            *issuer == link.issuer_text && serials.contains(&link.serial)
+        };
+        is_distinct && (self.serials.contains(&link.serial) || self.lists.iter().any(is_listed))
+    }
+
+    /// Returns the number of revocation lists, and of their entries.
+    pub(super) fn count_lists(&self) -> (usize, usize) {
+        (self.lists.len(), self.lists.iter().map(|(_, serials)| serials.len()).sum())
+    }
+}
+
+/// The revocation lists of all files, in any order.
+#[derive(Default)]
+pub(super) struct Lists(Vec<List>);
+
+struct List {
+    issuer: String,
+    /// The issuer's key and the list's scope. Only the numbers of one series have an order.
+    series: [Option<Vec<u8>>; 2],
+    number: Option<BigUint>,
+    revoked: BTreeSet<Serial>,
+    /// The revoked certificates that can be released.
+    on_hold: BTreeSet<Serial>,
+    /// Only a delta list has such entries (RFC 5280, section 5.3.1).
+    released: BTreeSet<Serial>,
+}
+
+impl List {
+    fn is_after(&self, other: &Self) -> bool {
+        let is_same_series = self.issuer == other.issuer && self.series == other.series;
+        is_same_series && other.number.is_some() && self.number > other.number
+    }
+}
+
+impl Lists {
     /// Adds a revocation list in DER. Its signature is checked if its issuer is `known`. Returns
     /// warnings about it.
-    pub(super) fn add_list(
+    pub(super) fn add(
         &mut self,
         der: &[u8],
         known: &[(CertificateDer<'static>, Link)],
@@ -72,42 +143,25 @@ impl Revocations {
             let age = length(age);
             warnings.push(format!("{name} expired {age} ago and is still used: get a new one"));
         }
-        let is_restored = |reason| matches!(reason, Some((_, ReasonCode::RemoveFromCRL)));
-        let revoked = entries().filter(|entry| !is_restored(entry.reason_code()));
-        self.lists.insert((
-            normalized(list.issuer()),
-            revoked.map(|it| Serial::from_bytes(it.raw_serial())).collect(),
-        ));
-        Ok(warnings)
-    }
-
-    pub(super) fn has_name(&self, name: &str) -> bool {
-        let name = name.to_ascii_lowercase();
-        self.names.contains(&name) || self.patterns.iter().any(|pattern| covers(pattern, &name))
-    }
-
-    /// Returns the first link of a chain that is revoked.
-    pub(super) fn find<'a>(&self, certificate: &'a Certificate) -> Option<&'a Link> {
-        let mut names = certificate.full_names.iter().chain(certificate.names.iter());
-        if names.any(|name| self.has_name(name)) {
-            return certificate.path.first();
-        }
-        let mut links = certificate.path.iter().enumerate();
-        links.find(|(at, link)| self.has_link(link, *at > 0)).map(|(_, link)| link)
-    }
-
-    fn has_link(&self, link: &Link, is_authority: bool) -> bool {
-        // Many roots have the serial number 1, and so has the first certificate that they issue.
-        let is_distinct = !(is_authority && link.is_root()) || link.serial.is_unique();
-        let is_listed = |(issuer, serials): &(String, BTreeSet<Serial>)| {
-            *issuer == link.issuer_text && serials.contains(&link.serial)
+        let with_reason = |wanted| {
+            let found =
+                entries().filter(|it| it.reason_code().is_some_and(|(_, code)| code == wanted));
+            found.map(|it| Serial::from_bytes(it.raw_serial())).collect()
         };
-        is_distinct && (self.serials.contains(&link.serial) || self.lists.iter().any(is_listed))
-    }
-
-    /// Returns the number of revocation lists, and of their entries.
-    pub(super) fn count_lists(&self) -> (usize, usize) {
-        (self.lists.len(), self.lists.iter().map(|(_, serials)| serials.len()).sum())
+        let is_released = |reason| matches!(reason, Some((_, ReasonCode::RemoveFromCRL)));
+        let revoked = entries().filter(|entry| !is_released(entry.reason_code()));
+        let names_series =
+            [OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER, OID_X509_EXT_ISSUER_DISTRIBUTION_POINT];
+        self.0.push(List {
+            issuer: normalized(list.issuer()),
+            series: names_series
+                .map(|oid| list.tbs_cert_list.find_extension(&oid).map(|it| it.value.to_vec())),
+            number: list.crl_number().cloned(),
+            revoked: revoked.map(|it| Serial::from_bytes(it.raw_serial())).collect(),
+            on_hold: with_reason(ReasonCode::CertificateHold),
+            released: with_reason(ReasonCode::RemoveFromCRL),
+        });
+        Ok(warnings)
     }
 }
 

@@ -92,6 +92,29 @@ async fn lists_revoke_members_and_intermediates() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn later_delta_list_releases_only_a_hold() {
+    use rcgen::RevocationReason::{CertificateHold, KeyCompromise, RemoveFromCrl};
+    let (root, namesake) = (Authority::new(), Authority::new());
+    let ([own, key], [judge, judge_key]) = (root.issue("a", serial(6)), root.issue("b", |_| {}));
+    let peer = read(text(&root), &[&own], &key).unwrap();
+    let list = |by: &Authority, number, reason| {
+        by.numbered_list(number, &[6], Some(reason)).pem().unwrap()
+    };
+    let (hold, release) = (list(&root, 255, CertificateHold), list(&root, 256, RemoveFromCrl));
+    for (first, second, is_accepted) in [
+        (&hold, &release, true),
+        (&release, &hold, true),
+        (&list(&root, 257, CertificateHold), &release, false),
+        (&list(&root, 255, KeyCompromise), &release, false),
+        (&hold, &list(&namesake, 256, RemoveFromCrl), false),
+    ] {
+        let trusted = [text(&root), text(&namesake), first, second].concat();
+        let judge = read(&trusted, &[&judge], &judge_key).unwrap();
+        assert_eq!(accepts(judge, peer.clone()).await, is_accepted);
+    }
+}
+
 #[test]
 fn damaged_list_is_refused() {
     let root = Authority::new();

@@ -62,16 +62,25 @@ impl Authority {
 
     /// Returns a revocation list with these serial numbers.
     pub(crate) fn revocation_list(&self, serials: &[u64]) -> CertificateRevocationList {
+        self.numbered_list(1, serials, None)
+    }
+
+    pub(crate) fn numbered_list(
+        &self,
+        number: u64,
+        serials: &[u64],
+        reason_code: Option<rcgen::RevocationReason>,
+    ) -> CertificateRevocationList {
         let entry = |serial: &u64| RevokedCertParams {
             serial_number: (*serial).into(),
             revocation_time: date_time_ymd(2020, 1, 1),
-            reason_code: None,
+            reason_code,
             invalidity_date: None,
         };
         let params = CertificateRevocationListParams {
             this_update: date_time_ymd(2020, 1, 1),
             next_update: date_time_ymd(2100, 1, 1),
-            crl_number: 1.into(),
+            crl_number: number.into(),
             issuing_distribution_point: None,
             revoked_certs: serials.iter().map(entry).collect(),
             key_identifier_method: KeyIdMethod::Sha256,
