@@ -472,6 +472,13 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         self
     }
 
+    /// Limits the open streams of all kinds, to the agent's share of open files.
+    #[doc(hidden)]
+    pub fn max_streams(mut self, streams: usize) -> Self {
+        self.settings.core.max_streams = streams;
+        self
+    }
+
     /// Replaces the wall clock, so that the stored times of members age on virtual time.
     #[doc(hidden)]
     pub fn system_clock(mut self, now: fn() -> SystemTime) -> Self {

@@ -67,6 +67,9 @@ pub struct Config {
     /// member. It then calls [`poll_link`](crate::NodeCore::poll_link), and reads
     /// [`Answer::link`](crate::Answer::link). Default: false, and each frame opens a stream.
     pub links: bool,
+    /// The limit of open streams of all kinds. It cannot go below about 180. For `swim-agent`.
+    #[doc(hidden)]
+    pub max_streams: usize,
     /// The networks of members. Default: none, which allows all addresses.
     pub allow: Vec<Subnet>,
     /// The size limit of the member table. Default: 65,536.
@@ -143,6 +146,7 @@ impl Config {
             optional_extensions: Vec::new(),
             requests: false,
             links: false,
+            max_streams: usize::MAX,
             allow: Vec::new(),
             max_members: MAX_MEMBERS,
             admit: None,

@@ -71,6 +71,7 @@ mod requests;
 mod shared_list;
 mod signatures;
 pub mod stored;
+mod stream_limits;
 mod transport;
 mod unlisted;
 mod view;

@@ -40,6 +40,9 @@ const WATCH_LIFETIME: Duration = Duration::from_secs(3_600);
 /// Maximum number of new connections, which are neither a watch nor passed on yet. A further one
 /// replaces the oldest of the host that has most.
 const MAX_NEW: usize = 64;
+/// Most connections that the TCP port has besides those of the node. One more than the new ones and
+/// the watches waits for the node, and one is being closed.
+pub const MAX_PORT_CONNECTIONS: usize = MAX_NEW + MAX_WATCHES + 2;
 /// While no host has more than this number, each connection gets its minimum time.
 const FEW: usize = 4;
 const MIN_TIME: Duration = Duration::from_millis(250);

@@ -92,8 +92,9 @@ impl RunningAgent {
         let shares = Shares::new(open_files, ports.listeners());
         #[cfg(not(feature = "catalog"))]
         let shares = Shares::new(open_files, crate::agent::shares::Listeners::default());
+        let starting = bind_and_spawn(&settings, now, tls.clone(), certificates.clone(), shares);
         let (mut bound, node) = tokio::select! {
-            started = bind_and_spawn(&settings, now, tls.clone(), certificates.clone()) => started?,
+            started = starting => started?,
             signal = signals.next() => {
                 // No other member knows this agent yet, so it sends no leave message.
                 info!(target: LOG_TARGET, "{signal}: stopped during the start");

@@ -2,7 +2,7 @@
 //!
 //! | part | descriptors | threads |
 //! |---|---|---|
-//! | gossip | [`GOSSIP`] | the main one |
+//! | gossip | [`Shares::gossip`] | the main one |
 //! | HTTP API, with `/healthz` | [`HTTP_API`] | the main one |
 //! | seeds, large answers, files | [`OTHER`] | [`BLOCKING_THREADS`], at most half for seeds |
 //! | stored services | [`OTHER`] | `CATALOG_DISK_THREADS` |
@@ -11,6 +11,8 @@
 //! | DNS, Consul's API | [`Shares::dns`], [`Shares::consul`] | one each |
 //! | checks | [`Shares::checks`] | one |
 
+#[cfg(feature = "quic")]
+use swim_quic::internal::MAX_PORT_CONNECTIONS;
 use tracing::warn;
 
 /// Maximum number of threads for blocking work, such as filters over all members and reading files.
@@ -20,15 +22,22 @@ pub(super) const BLOCKING_THREADS: usize = 16;
 #[cfg(feature = "catalog")]
 pub(super) const CATALOG_DISK_THREADS: usize = 8;
 
+/// The sockets and streams of the protocol, up to [`MIN_LIMIT`].
+const MIN_GOSSIP: usize = 345;
+/// With this share, each kind of stream has its full limit, also with certificates.
+const MAX_GOSSIP: usize = 800;
+/// The part of that share for the bound sockets, and for streams that are being closed.
+const SOCKETS: usize = 13;
+#[cfg(not(feature = "quic"))]
+const MAX_PORT_CONNECTIONS: usize = 0;
+
 // The libraries have fixed limits for these parts.
-/// The sockets and streams of the protocol.
-const GOSSIP: usize = 345;
 const HTTP_API: usize = 128;
 /// Two for each thread.
 const LOOKUPS: usize = 96;
 /// The runtimes, the listeners, the disk, and the pipes of handlers' background processes.
 const OTHER: usize = 95;
-const FIXED: usize = GOSSIP + HTTP_API + LOOKUPS + OTHER;
+const FIXED: usize = HTTP_API + LOOKUPS + OTHER;
 
 /// The least limit that the shares are made for.
 const MIN_LIMIT: usize = 1_024;
@@ -41,6 +50,7 @@ const MAX_CHECKS: usize = 3_072;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(not(feature = "catalog"), allow(dead_code, reason = "only handlers exist"))]
 pub(super) struct Shares {
+    gossip: usize,
     pub(super) handlers: usize,
     pub(super) dns: usize,
     pub(super) consul: usize,
@@ -57,14 +67,21 @@ pub(super) struct Listeners {
 impl Shares {
     pub(super) fn new(limit: usize, listeners: Listeners) -> Self {
         let limit = limit.min(MAX_LIMIT);
+        let gossip = (MIN_GOSSIP + limit.saturating_sub(MIN_LIMIT) / 2).min(MAX_GOSSIP);
         // With a low limit, the fixed parts seldom need all of theirs.
-        let free = limit.saturating_sub(FIXED).max(limit / 4);
+        let free = limit.saturating_sub(FIXED + gossip).max(limit / 4);
         let handlers = (free / 4).min(1_024);
         let dns = if listeners.dns { (free / 8).clamp(1, 128) } else { 0 };
         let rest = free.saturating_sub(handlers + dns);
         // Prometheus holds a connection for each service.
         let consul = if listeners.consul { (rest * 2 / 3).clamp(1, 4_096) } else { 0 };
-        Self { handlers, dns, consul, checks: rest.saturating_sub(consul).min(MAX_CHECKS) }
+        Self { gossip, handlers, dns, consul, checks: rest.saturating_sub(consul).min(MAX_CHECKS) }
+    }
+
+    /// Returns how many streams the node may have open. Those of QUIC are no files, but a reload
+    /// can change back to TCP.
+    pub(super) fn streams(self, has_certificates: bool) -> usize {
+        self.gossip - SOCKETS - if has_certificates { MAX_PORT_CONNECTIONS } else { 0 }
     }
 }
 
@@ -108,10 +125,11 @@ mod tests {
 
     #[test]
     fn shares_fit_into_the_limit() {
-        for limit in [MIN_LIMIT, 4_096, 8_192, usize::MAX] {
+        for limit in (MIN_LIMIT..=MAX_LIMIT).chain([usize::MAX]) {
             for listeners in [Listeners::default(), ALL] {
-                let Shares { handlers, dns, consul, checks } = Shares::new(limit, listeners);
-                assert!(FIXED + handlers + dns + consul + checks <= limit);
+                let Shares { gossip, handlers, dns, consul, checks } =
+                    Shares::new(limit, listeners);
+                assert!(FIXED + gossip + handlers + dns + consul + checks <= limit);
                 assert!(handlers >= 64 && checks >= 64);
             }
         }
@@ -120,10 +138,14 @@ mod tests {
     #[test]
     fn manual_has_the_shares() {
         let shares = [1_024, 8_192, 16_384].map(|limit| Shares::new(limit, ALL));
-        let rows = shares.map(|it| [it.handlers, it.dns, it.consul, it.checks]);
+        let rows = shares.map(|it| [it.gossip, it.handlers, it.dns, it.consul, it.checks]);
         assert_eq!(
             rows,
-            [[90, 45, 150, 75], [1_024, 128, 4_096, 2_280], [1_024, 128, 4_096, 3_072]]
+            [
+                [345, 90, 45, 150, 75],
+                [800, 1_024, 128, 3_947, 1_974],
+                [800, 1_024, 128, 4_096, 3_072]
+            ]
         );
     }
 }

@@ -6,6 +6,7 @@ use swim_cli::output::failure::Failure;
 use swim_cluster::swim_core::ConfigError;
 use swim_cluster::{Node, SpawnError, state};
 
+use crate::agent::shares::Shares;
 use crate::settings::{Certificates, Settings, Tls};
 
 /// Binds the HTTP API, then starts the node. A node without its API must not join.
@@ -14,6 +15,7 @@ pub(super) async fn bind_and_spawn(
     http_addresses: Vec<&HttpAddr>,
     tls: Option<Tls>,
     certificates: Certificates,
+    shares: Shares,
 ) -> Result<(Vec<BoundSocket>, Node), Failure> {
     let mut bound = Vec::new();
     for address in http_addresses {
@@ -30,7 +32,8 @@ pub(super) async fn bind_and_spawn(
         let (certificates, tls) = (certificates.clone(), files.clone());
         async move { certificates.bind(address, tls).await }
     };
-    match (settings.node().bind_host_transport(bind).spawn().await, tls) {
+    let builder = settings.node().max_streams(shares.streams(tls.is_some()));
+    match (builder.bind_host_transport(bind).spawn().await, tls) {
         (Ok(node), _) => Ok((bound, node)),
         (Err(SpawnError::OtherName { name, .. }), Some(tls)) => {
             Err(Failure::Usage(tls.name_error(&name)))

@@ -13,6 +13,7 @@ use crate::guard::member_hosts::Hosts;
 use crate::guard::rate_limit::{Rate, SourceLimits, network, source};
 use crate::log_limit::LogLimit;
 use crate::random::Secret;
+use crate::stream_limits::MAX_WAITING;
 use crate::watcher::NEIGHBOURS;
 
 /// Streams that are served at a time.
@@ -25,8 +26,8 @@ const MAX_PER_UNKNOWN: usize = 16;
 const MAX_PER_HOST: usize = 32;
 /// How long a stream is served before it may be closed for another one. Most take milliseconds.
 const MIN_SERVICE: Duration = Duration::from_secs(1);
-/// Most streams that wait. Each costs a file descriptor and nothing else.
-const MAX_WAITING: usize = 192;
+/// Inbound streams besides the waiting ones: served ones, watches, and one that was just accepted.
+pub(crate) const FIXED_SLOTS: usize = MAX_SERVED + NEIGHBOURS + 1;
 /// When the queue is full, new streams wait in the kernel if the first stream in the queue has
 /// waited for less than this, and no source has more than `FEW_STREAMS` in the queue.
 const SHORT_WAIT: Duration = Duration::from_secs(1);
@@ -120,6 +121,7 @@ struct ServedStream<T> {
 pub struct StreamQueue<S, T> {
     served: Vec<ServedStream<T>>,
     waiting: VecDeque<WaitingStream<S>>,
+    pub(crate) max_waiting: usize,
     /// The tasks that keep the streams of watching members open, the oldest first.
     watches: VecDeque<T>,
     /// Limits how many streams unknown peers open.
@@ -138,6 +140,7 @@ impl<S, T> StreamQueue<S, T> {
         Self {
             served: Vec::new(),
             waiting: VecDeque::new(),
+            max_waiting: MAX_WAITING,
             watches: VecDeque::new(),
             unknown_rate: SourceLimits::new(Rate::new(rate, BURST), key),
             member_hosts,
@@ -152,7 +155,7 @@ impl<S, T> StreamQueue<S, T> {
     /// wait there unseen, because the kernel does not show which streams belong to members.
     pub fn has_room(&self, now: Instant) -> bool {
         let is_fast = self.waiting.front().is_some_and(|first| now - first.since < SHORT_WAIT);
-        if self.waiting.len() < MAX_WAITING || !is_fast {
+        if self.waiting.len() < self.max_waiting || !is_fast {
             return true;
         }
         let shares = Shares::count(self.waiting.iter().map(|stream| stream.host));
@@ -229,7 +232,7 @@ impl<S, T> StreamQueue<S, T> {
 
     /// Closes the latest streams of the hosts with the most waiting ones, while too many wait.
     fn trim(&mut self) {
-        while self.waiting.len() > MAX_WAITING {
+        while self.waiting.len() > self.max_waiting {
             let shares = Shares::count(self.waiting.iter().map(|stream| stream.host));
             let waiting = self.waiting.iter().enumerate();
             let heaviest = waiting.max_by_key(|(position, stream)| {
@@ -329,7 +332,7 @@ impl<S, T> StreamQueue<S, T> {
         visit("streams of unknown hosts", hosts().filter(|it| !it.is_member).count(), MAX_UNKNOWN);
         visit("streams per member host", fullest(true), MAX_PER_HOST);
         visit("streams per unknown host", fullest(false), MAX_PER_UNKNOWN);
-        visit("waiting inbound streams", self.waiting.len(), MAX_WAITING);
+        visit("waiting inbound streams", self.waiting.len(), self.max_waiting);
         visit("inbound watches", self.watches.len(), NEIGHBOURS);
     }
 }

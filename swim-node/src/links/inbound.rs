@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 
 use swim_core::MemberId;
 
-use super::outbound::{MAX_LINKS, STUCK};
+use super::outbound::STUCK;
 use super::packet::{CANCEL, CLASSES, LaneId};
 use super::sender::PROGRESS_TIMEOUT;
 use super::types::LinkId;
 use crate::encryption::Carrier;
+use crate::stream_limits::StreamLimits;
 
 /// Time that each byte adds to the deadline of a link with an incomplete frame. So the minimum rate
 /// is 1 kbit/s, at which 64 members can share an uplink of 64 kbit/s.
@@ -98,6 +99,7 @@ impl Receiver {
 
 #[derive(Default)]
 pub(crate) struct InboundLinks {
+    pub(crate) limits: StreamLimits,
     receivers: BTreeMap<LinkId, Receiver>,
     /// Bytes of their incomplete frames.
     bytes: usize,
@@ -118,7 +120,7 @@ impl InboundLinks {
         now: Instant,
     ) -> Option<LinkId> {
         self.remove(&member);
-        if self.receivers.len() >= MAX_LINKS {
+        if self.receivers.len() >= self.limits.links {
             let rank = |it: &Receiver| (!it.incomplete.is_empty(), it.last_packet);
             let (&id, victim) = self.receivers.iter().min_by_key(|(_, it)| rank(it))?;
             if !victim.incomplete.is_empty() && now - victim.last_packet < STUCK {
@@ -215,7 +217,7 @@ impl InboundLinks {
 
     #[cfg(feature = "model")]
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
-        visit("inbound links", self.receivers.len(), MAX_LINKS);
+        visit("inbound links", self.receivers.len(), self.limits.links);
         visit("inbound link bytes", self.bytes, MAX_BYTES);
         let lanes = self.receivers.values().map(|it| it.incomplete.len());
         visit("incomplete frames per link", lanes.max().unwrap_or(0), MAX_LANES);

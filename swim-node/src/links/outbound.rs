@@ -11,9 +11,8 @@ use super::sender::Sender;
 use super::transfer::Tracker;
 use super::types::LinkId;
 use crate::encryption::Carrier;
+use crate::stream_limits::StreamLimits;
 
-/// Maximum number of links. Both directions together take a quarter of the usual 1,024 descriptors.
-pub(super) const MAX_LINKS: usize = 128;
 /// Time without progress after which a link with frames gives its place to a new one.
 pub(super) const STUCK: Duration = Duration::from_secs(5);
 /// Time without progress after which short frames no longer rely on a link.
@@ -37,6 +36,7 @@ pub(crate) enum Step<'a> {
 
 #[derive(Default)]
 pub(crate) struct OutboundLinks {
+    pub(crate) limits: StreamLimits,
     /// Boxed, because even an empty map keeps room for eleven values.
     senders: BTreeMap<MemberId, Box<Sender>>,
     /// The members whose links may have a packet to send.
@@ -55,7 +55,7 @@ impl OutboundLinks {
     pub(crate) fn has_room(&self, to: &MemberId, extension: u32, len: usize, now: Instant) -> bool {
         match self.senders.get(to) {
             Some(sender) => sender.queue.has_room(LaneId::of(extension, len)),
-            None => self.senders.len() < MAX_LINKS || self.victim(now).is_some(),
+            None => self.senders.len() < self.limits.links || self.victim(now).is_some(),
         }
     }
 
@@ -75,7 +75,7 @@ impl OutboundLinks {
         tracker: Tracker,
         now: Instant,
     ) {
-        if self.senders.len() >= MAX_LINKS
+        if self.senders.len() >= self.limits.links
             && !self.senders.contains_key(to)
             && let Some(victim) = self.victim(now).cloned()
         {
@@ -237,7 +237,7 @@ impl OutboundLinks {
 
     #[cfg(feature = "model")]
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
-        visit("outbound links", self.senders.len(), MAX_LINKS);
+        visit("outbound links", self.senders.len(), self.limits.links);
         super::queue::Queue::visit_tables(self.senders.values().map(|it| &it.queue), visit);
     }
 }

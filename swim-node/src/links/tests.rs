@@ -7,11 +7,12 @@ use swim_core::MemberId;
 
 use super::Links;
 use super::inbound::InboundLinks;
-use super::outbound::{MAX_LINKS, STUCK, Step};
+use super::outbound::{STUCK, Step};
 use super::sender::{IDLE_TIMEOUT, PROGRESS_TIMEOUT};
 use super::transfer::Transfer;
 use super::types::LinkId;
 use crate::encryption::Carrier;
+use crate::stream_limits::MAX_LINKS;
 
 const SECOND: Duration = Duration::from_secs(1);
 const EXTENSION: u32 = 7;

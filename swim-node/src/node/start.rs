@@ -17,7 +17,7 @@ use crate::env::Env;
 use crate::extension::experience::Experiences;
 use crate::extension::runner::Extensions;
 use crate::extension::{INQUIRY, LINKS, announcement};
-use crate::guard::Guard;
+use crate::guard::{Guard, stream_queue};
 use crate::join::Joiner;
 use crate::leave::Leave;
 use crate::links::Links;
@@ -25,6 +25,7 @@ use crate::metadata::LocalMetadata;
 use crate::random::{Random, Secret};
 use crate::received_queries::ReceivedQueries;
 use crate::requests::{self, Requests};
+use crate::stream_limits::StreamLimits;
 use crate::unlisted::Unlisted;
 use crate::unlisted::inquiry::Inquiry;
 use crate::view::View;
@@ -76,6 +77,11 @@ impl NodeCore {
         let mut outbox = config.outbox(Arc::clone(&codec), clock);
         let watcher = config.uses_crash_evidence().then(Watcher::default);
         outbox.streams.has_watch_port = watcher.is_some() && config.transport.has_watch_port();
+        let fixed_slots = outbox.streams.fixed_slots() + stream_queue::FIXED_SLOTS;
+        let limits = StreamLimits::within(config.max_streams.saturating_sub(fixed_slots));
+        outbox.streams.limits = limits;
+        env.links.outbound.limits = limits;
+        env.links.inbound.limits = limits;
         config
             .optional_extensions
             .retain(|it| announcement::has(env.protocol.local_record(), it.id()));
@@ -117,3 +123,6 @@ impl NodeCore {
         Ok(node)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -171,6 +171,8 @@ impl NodeCore {
     /// Returns a queue for inbound streams. Without one, a flooding host can occupy all of the
     /// caller's connections, and its streams have no rate limit.
     pub fn stream_queue<S, T>(&self) -> StreamQueue<S, T> {
-        self.guard.stream_queue(&self.env)
+        let mut queue = self.guard.stream_queue(&self.env);
+        queue.max_waiting = self.outbox.streams.limits.waiting;
+        queue
     }
 }

@@ -9,6 +9,7 @@ use bytes::BytesMut;
 use crate::encryption::Carrier;
 use crate::guard::challenge::address::STREAM_TIMEOUT;
 use crate::links::transfer::Tracker;
+use crate::stream_limits::StreamLimits;
 use crate::transport::{OutboundStream, StreamId};
 
 /// Age at which both ends close a watch that was not replaced. A member that hangs grants no new
@@ -28,10 +29,8 @@ const FOR_REQUESTS: usize = 16;
 /// Maximum further streams that validate addresses, and as many for watches. They are separate, so
 /// that they delay nothing else.
 const MAX_SEPARATE_STREAMS: usize = 8;
-/// Maximum further streams with frames, to members without links.
-const MAX_FRAME_STREAMS: usize = 64;
-/// Maximum number of these to one member, so that a frozen one does not occupy all of them. It also
-/// leaves the receiver slots for probes.
+/// Maximum streams with frames to one member, so that a frozen one does not occupy all of them. It
+/// also leaves the receiver slots for probes.
 const MAX_FRAMES_PER_MEMBER: usize = 2;
 /// Maximum packets that wait for a stream, and about the most bytes that they take.
 const MAX_WAITING: usize = 256;
@@ -74,13 +73,13 @@ pub(crate) enum Purpose {
 
 impl Purpose {
     /// Returns the set of slots that its streams use, and how many of these it may fill.
-    fn slots(self) -> (usize, usize) {
+    fn slots(self, limits: StreamLimits) -> (usize, usize) {
         match self {
             Self::Probe => (0, MAX_STREAMS),
             Self::Request => (0, MAX_REQUESTS),
             Self::Transfer | Self::Gossip => (0, MAX_STREAMS - FOR_PROBES - FOR_REQUESTS),
             Self::Validate => (1, MAX_SEPARATE_STREAMS),
-            Self::Frame => (2, MAX_FRAME_STREAMS),
+            Self::Frame => (2, limits.frames),
             Self::Watch => (3, MAX_SEPARATE_STREAMS),
             Self::PortProbe => (4, FOR_PROBES),
         }
@@ -142,6 +141,7 @@ struct WaitingPacket {
 /// Streams that this node opens.
 #[derive(Default)]
 pub(crate) struct OutboundStreams {
+    pub(crate) limits: StreamLimits,
     open: BTreeMap<StreamId, OpenStream>,
     /// The transfers of the open streams with frames.
     frames: BTreeMap<StreamId, Tracker>,
@@ -167,6 +167,12 @@ pub(crate) struct OutboundStreams {
 }
 
 impl OutboundStreams {
+    /// Returns the number of slots that do not depend on [`StreamLimits`].
+    pub(crate) fn fixed_slots(&self) -> usize {
+        let port_probes = if self.has_watch_port { FOR_PROBES } else { 0 };
+        MAX_STREAMS + 2 * MAX_SEPARATE_STREAMS + port_probes
+    }
+
     /// Notes the end of an outage of the member at an address, or with `None` of this node.
     pub(crate) fn handle_return(&mut self, address: Option<SocketAddr>) {
         for stream in self.open.values_mut() {
@@ -176,7 +182,7 @@ impl OutboundStreams {
 
     /// Sends `packet` to `to` on a new stream. If too many are open, a transfer waits for a free
     /// one, behind earlier transfers. Other packets are dropped, and the result is false.
-    pub(super) fn send(
+    pub(crate) fn send(
         &mut self,
         to: SocketAddr,
         packet: BytesMut,
@@ -295,12 +301,12 @@ impl OutboundStreams {
 
     /// Returns how many further requests get a stream.
     pub(crate) fn free_requests(&self) -> usize {
-        let (set, limit) = Purpose::Request.slots();
+        let (set, limit) = Purpose::Request.slots(self.limits);
         limit.saturating_sub(self.used[set])
     }
 
     fn has_slot(&self, purpose: Purpose) -> bool {
-        let (set, limit) = purpose.slots();
+        let (set, limit) = purpose.slots(self.limits);
         self.used[set] < limit
     }
 
@@ -308,7 +314,7 @@ impl OutboundStreams {
         debug_assert!(self.has_slot(purpose));
         let id = StreamId(self.next_id);
         self.next_id += 1;
-        self.used[purpose.slots().0] += 1;
+        self.used[purpose.slots(self.limits).0] += 1;
         self.open.insert(
             id,
             OpenStream {
@@ -347,7 +353,7 @@ impl OutboundStreams {
         self.frames.remove(&id);
         self.fetches.remove(&id);
         self.pings.remove(&id);
-        self.used[stream.purpose.slots().0] -= 1;
+        self.used[stream.purpose.slots(self.limits).0] -= 1;
         debug_assert_eq!(self.used.iter().sum::<usize>(), self.open.len());
         self.send_waiting(now);
         Some(stream)
@@ -364,7 +370,7 @@ impl OutboundStreams {
             ("watch streams", Purpose::Watch),
             ("port probes", Purpose::PortProbe),
         ] {
-            let (set, limit) = purpose.slots();
+            let (set, limit) = purpose.slots(self.limits);
             visit(name, self.used[set], limit);
         }
         let frames = self.open.values().map(|it| self.count_frames_to(it.to));

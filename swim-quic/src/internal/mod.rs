@@ -2,3 +2,5 @@
 
 pub mod renewal;
 pub mod udp_or_quic;
+
+pub use crate::tcp_port::MAX_PORT_CONNECTIONS;
