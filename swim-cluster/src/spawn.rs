@@ -82,6 +82,10 @@ async fn start(
     // The settings are checked before any resource is taken. The address is not known yet.
     config.check().map_err(SpawnError::from_start)?;
     let (meter, data_dir) = (Arc::new(Meter::default()), DataDir::default());
+    #[cfg(feature = "seal")]
+    if let Some(keys) = &keys {
+        data_dir.set_keyring(Arc::clone(keys) as _);
+    }
     let opening = match settings.data_dir {
         Some(path) => Some(restore(path, &mut config, has_default_name, &meter, &data_dir).await?),
         None => None,

@@ -115,7 +115,7 @@ fn quick_restart_appears_in_history_and_log() {
     b.process.kill();
     let bind = b.gossip.to_string();
     let args = ["--join", &seed, "--data-dir", &directory, "--bind", &bind];
-    let _b = Agent::start("b", &args);
+    b = Agent::start("b", &args);
     for agent in [&a, &c] {
         until("the restart is in the history", || {
             let detail = agent.json(&["info", "b"]);
@@ -124,5 +124,6 @@ fn quick_restart_appears_in_history_and_log() {
         until("the restart is logged", || agent.process.stderr().contains("restarted"));
     }
     until("the monitor shows the restart", || monitor.stdout().contains("(restarted)"));
+    drop(b);
     std::fs::remove_dir_all(directory).unwrap();
 }

@@ -16,6 +16,8 @@ mod commands;
 mod common;
 mod config_directory;
 mod data_dir;
+#[cfg(feature = "catalog")]
+mod deleted_data_dir;
 mod demo;
 mod discover;
 mod embedded;

@@ -314,7 +314,12 @@ impl Driver {
         self.links.close().await;
         let transport = self.transport;
         catch_future(async move { timeout(SHUT_DOWN_TIMEOUT, transport.shut_down()).await }).await;
-        if let Some(writer) = self.writer {
+        if let Some(mut writer) = self.writer {
+            // A save restores a deleted directory. A node that is only dropped must not bring back
+            // the temporary directory of a test.
+            if has_left || is_restart {
+                writer.save();
+            }
             writer.close().await;
         }
         tracing::info!("agent stopped");

@@ -10,17 +10,19 @@ use tokio::runtime;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::JoinHandle;
 
-use crate::internal::file::is_unconfirmed;
+use crate::internal::file::{NewFile, Readers, is_unconfirmed, sync_directory_of};
 use crate::internal::lock;
 use crate::keys::error::KeysError;
 use crate::keys::messages::{MemberKeys, Request};
 use crate::keys::{Keys, file};
+use crate::state::data_dir::UserFile;
 
 /// Keys of a running node.
 #[derive(Debug)]
 pub(crate) struct Keyholder {
     seal: Arc<Seal>,
     file: Option<PathBuf>,
+    real_file: Option<PathBuf>,
     /// Locked during a change, so that changes run one after another.
     change_lock: Arc<Mutex<()>>,
     /// Task of the last request by a member.
@@ -30,11 +32,12 @@ pub(crate) struct Keyholder {
 impl Keyholder {
     /// Sets up encryption for a member of `cluster`.
     pub(crate) fn new(cluster: &str, keys: Keys, mode: Mode) -> Result<Self, SealError> {
-        let Keys { ring, file } = keys;
+        let Keys { ring, file, real_file } = keys;
         let seal = Arc::new(Seal::new(cluster, ring, mode)?);
         Ok(Self {
             seal,
             file,
+            real_file,
             change_lock: Arc::default(),
             last_request: std::sync::Mutex::default(),
         })
@@ -138,6 +141,25 @@ impl Keyholder {
             Ok(ReadKeys { seal, ring, _guard: guard })
         });
         read.await.map_err(|_| crate::error::Stopped)?
+    }
+}
+
+impl UserFile for Keyholder {
+    fn real_path(&self) -> Option<&Path> {
+        self.real_file.as_deref()
+    }
+
+    fn restore(&self, path: &Path) -> io::Result<()> {
+        // During a change, the next check of the directory comes back.
+        let Ok(_guard) = self.change_lock.try_lock() else { return Ok(()) };
+        let new = NewFile::write(path, self.seal.keyring().to_text().as_bytes(), Readers::Owner)?;
+        // An editor may have moved the file away for a moment.
+        if path.try_exists()? {
+            return Ok(());
+        }
+        new.rename()?;
+        tracing::warn!("the keyring {path:?} was deleted, and is written again");
+        sync_directory_of(path)
     }
 }
 

@@ -58,6 +58,8 @@ const MAX_FILE: usize = 64 * 1024;
 pub struct Keys {
     pub(crate) ring: Keyring,
     pub(crate) file: Option<PathBuf>,
+    /// The same file without symbolic links.
+    pub(crate) real_file: Option<PathBuf>,
 }
 
 impl Keys {
@@ -68,7 +70,7 @@ impl Keys {
     /// contains neither the path nor the contents.
     pub fn read(path: impl Into<PathBuf>) -> Result<Self, KeysError> {
         let path = path.into();
-        Ok(Self { ring: ring(&path)?, file: Some(path) })
+        Ok(Self { ring: ring(&path)?, real_file: path.canonicalize().ok(), file: Some(path) })
     }
 
     /// Returns the keys.
@@ -85,7 +87,7 @@ impl Keys {
 /// Keys in memory only.
 impl From<Keyring> for Keys {
     fn from(ring: Keyring) -> Self {
-        Self { ring, file: None }
+        Self { ring, file: None, real_file: None }
     }
 }
 

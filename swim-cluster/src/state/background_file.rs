@@ -5,7 +5,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use swim_transport::internal::{blocking, is_shortage};
@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::internal::file::{self, Readers};
+use crate::internal::lock;
 use crate::state::data_dir::DataDir;
 
 /// Least pause between two writes, and between two reads that lack resources.
@@ -34,6 +35,7 @@ struct Shared {
     path: PathBuf,
     readers: Readers,
     state: watch::Sender<State>,
+    losses: Mutex<watch::Receiver<()>>,
 }
 
 #[derive(Debug, Default)]
@@ -63,7 +65,8 @@ impl State {
 impl BackgroundFile {
     /// Creates the handle, without an access.
     pub fn new(directory: DataDir, path: PathBuf, readers: Readers) -> Self {
-        Self(Arc::new(Shared { directory, path, readers, state: watch::Sender::default() }))
+        let losses = Mutex::new(directory.losses());
+        Self(Arc::new(Shared { directory, path, readers, state: watch::Sender::default(), losses }))
     }
 
     /// Reads a file of at most `mebibytes` MiB. A missing or unreadable one counts as empty.
@@ -102,10 +105,23 @@ impl BackgroundFile {
         self.0.state.send_if_modified(|state| !std::mem::replace(&mut state.is_outdated, true));
     }
 
+    fn note_losses(&self) {
+        if lock(&self.0.losses).borrow_and_update().has_changed() {
+            self.mark_outdated();
+        }
+    }
+
     /// Waits until [`save`](Self::save) would start a write.
     pub async fn due(&self) {
-        let due =
-            self.0.state.subscribe().wait_for(State::needs_write).await.map(|it| it.next_write);
+        let (mut state, mut losses) = (self.0.state.subscribe(), self.0.directory.losses());
+        let due = loop {
+            self.note_losses();
+            tokio::select! {
+                biased;
+                state = state.wait_for(State::needs_write) => break state.map(|it| it.next_write),
+                _ = losses.changed() => {}
+            }
+        };
         if let Ok(Some(due)) = due {
             sleep_until(due).await;
         }
@@ -133,6 +149,7 @@ impl BackgroundFile {
     }
 
     fn start_write(&self, contents: impl FnOnce() -> Contents) {
+        self.note_losses();
         let has_turn = self.0.state.send_if_modified(|state| {
             let has_turn = state.needs_write();
             if has_turn {

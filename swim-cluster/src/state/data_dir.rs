@@ -2,15 +2,22 @@
 //!
 //! It logs and counts failed writes and hangs. It has no queue and holds no lock during an access,
 //! so one file's trouble delays no other.
+//!
+//! A node writes only while it has the directory's lock. If that lock or a stored file is lost, the
+//! owner of each file [gets a signal](DataDir::losses), and writes it again from memory.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
+use std::fmt::{Debug, Display};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
+use tokio::sync::watch;
+
+use crate::internal::file::create_directory;
 use crate::internal::lock;
+use crate::state::directory_lock::DirectoryLock;
 
 /// Operators filter by this name, so it does not follow the module.
 const LOG_TARGET: &str = "swim_cluster::state::writer";
@@ -19,7 +26,25 @@ const FAILURE_LIFETIME: Duration = Duration::from_secs(600);
 
 /// The condition of the files of one node. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub struct DataDir(Arc<Mutex<Files>>);
+pub struct DataDir(Arc<Shared>);
+
+/// A file whose place the user chooses. It is restored only if it was in the directory, and is
+/// missing. A file with other contents may be the user's edit.
+pub(crate) trait UserFile: Debug + Send + Sync {
+    /// Returns its path without symbolic links.
+    fn real_path(&self) -> Option<&Path>;
+    /// Creates the file at `path`.
+    fn restore(&self, path: &Path) -> io::Result<()>;
+}
+
+#[derive(Debug, Default)]
+struct Shared {
+    files: Mutex<Files>,
+    /// Set when the node has opened its directory.
+    lock: OnceLock<Arc<DirectoryLock>>,
+    losses: watch::Sender<()>,
+    keyring: OnceLock<Arc<dyn UserFile>>,
+}
 
 #[derive(Debug, Default)]
 struct Files {
@@ -32,6 +57,8 @@ struct Condition {
     /// Start of the access that is under way.
     accessing_since: Option<Instant>,
     is_hang_logged: bool,
+    /// Whether the file has existed since the last loss.
+    is_stored: bool,
     /// The time and the error of the last write, if it has failed.
     failure: Option<(Instant, String)>,
 }
@@ -56,28 +83,105 @@ impl DataDir {
     pub const HANG: Duration = Duration::from_secs(3);
 
     fn change<R>(&self, path: &Path, change: impl FnOnce(&mut Condition) -> R) -> R {
-        change(lock(&self.0).by_path.entry(path.to_owned()).or_default())
+        change(lock(&self.0.files).by_path.entry(path.to_owned()).or_default())
     }
 
     /// Accesses a file on this thread, and reports if that hangs. A file has one access at a time.
     pub fn access<R>(&self, path: &Path, access: impl FnOnce() -> R) -> R {
         self.change(path, |file| file.accessing_since = Some(Instant::now()));
         let result = access();
-        self.change(path, |file| file.accessing_since = None);
+        let is_stored = self.lock_of(path).is_some() && path.exists();
+        self.change(path, |file| {
+            file.accessing_since = None;
+            file.is_stored |= is_stored;
+        });
         result
     }
 
     /// Like [`access`](Self::access), and reports a failure too.
     ///
     /// # Errors
-    /// Returns the error of `write`.
+    /// Returns the error of `write`. It is not called if the directory cannot be locked.
     pub fn write<R>(&self, path: &Path, write: impl FnOnce() -> io::Result<R>) -> io::Result<R> {
-        let result = self.access(path, write);
+        let result = self.access(path, || {
+            if let Some(directory) = self.lock_of(path) {
+                self.renew(directory)?;
+                // The file may be in a subdirectory.
+                path.parent()
+                    .filter(|it| *it != directory.path())
+                    .map_or(Ok(()), create_directory)?;
+            }
+            write()
+        });
         match &result {
             Ok(_) => self.note_success(path),
             Err(error) => self.note_failure(path, error),
         }
         result
+    }
+
+    /// Returns a receiver that changes when all files must be written again.
+    pub fn losses(&self) -> watch::Receiver<()> {
+        self.0.losses.subscribe()
+    }
+
+    pub(super) fn set_lock(&self, directory: Arc<DirectoryLock>) {
+        self.0.lock.get_or_init(|| directory);
+    }
+
+    #[cfg(feature = "seal")]
+    pub(crate) fn set_keyring(&self, keyring: Arc<dyn UserFile>) {
+        self.0.keyring.get_or_init(|| keyring);
+    }
+
+    /// Returns `None` for a file elsewhere, because a program can give its catalog any directory.
+    fn lock_of(&self, path: &Path) -> Option<&Arc<DirectoryLock>> {
+        self.0.lock.get().filter(|directory| directory.relative(path).is_some())
+    }
+
+    fn renew(&self, directory: &DirectoryLock) -> io::Result<()> {
+        if directory.renew()? {
+            self.note_loss(directory);
+        }
+        Ok(())
+    }
+
+    fn note_loss(&self, directory: &DirectoryLock) {
+        lock(&self.0.files).by_path.values_mut().for_each(|file| file.is_stored = false);
+        let path = directory.path();
+        tracing::warn!(
+            target: LOG_TARGET,
+            "files of the data directory {path:?} were deleted or replaced, and are written again"
+        );
+        self.0.losses.send_replace(());
+    }
+
+    /// Looks for a loss, on this thread.
+    ///
+    /// # Errors
+    /// The directory cannot be created, or another node has taken it.
+    pub(super) fn check(&self) -> io::Result<()> {
+        let Some(directory) = self.0.lock.get() else { return Ok(()) };
+        self.renew(directory)?;
+        let is_missing = |path: &Path| path.try_exists().is_ok_and(|exists| !exists);
+        if self.stored_files().iter().any(|path| is_missing(path)) {
+            self.note_loss(directory);
+        }
+        if let Some(keyring) = self.0.keyring.get()
+            && let Some(relative) = keyring.real_path().and_then(|it| directory.relative(it))
+        {
+            let path = directory.path().join(relative);
+            if is_missing(&path) {
+                // A failure is reported, and the next check tries again.
+                let _ = self.write(&path, || keyring.restore(&path));
+            }
+        }
+        Ok(())
+    }
+
+    fn stored_files(&self) -> Vec<PathBuf> {
+        let files = &lock(&self.0.files).by_path;
+        files.iter().filter(|(_, file)| file.is_stored).map(|(path, _)| path.clone()).collect()
     }
 
     pub(super) fn note_success(&self, path: &Path) {
@@ -89,7 +193,7 @@ impl DataDir {
 
     /// Counts each failure, and logs the first one in a row.
     pub(super) fn note_failure(&self, path: &Path, error: &dyn Display) {
-        lock(&self.0).failed_writes += 1;
+        lock(&self.0.files).failed_writes += 1;
         let is_first = self.change(path, |file| {
             let is_first = file.recent_failure().is_none();
             file.failure = Some((Instant::now(), error.to_string()));
@@ -103,7 +207,7 @@ impl DataDir {
 
     /// Logs the files that have begun to hang, or respond again.
     pub(crate) fn log_hangs(&self) {
-        for (path, file) in &mut lock(&self.0).by_path {
+        for (path, file) in &mut lock(&self.0.files).by_path {
             let is_hanging = file.hang().is_some();
             if std::mem::replace(&mut file.is_hang_logged, is_hanging) == is_hanging {
                 continue;
@@ -129,11 +233,11 @@ impl DataDir {
     }
 
     pub(crate) fn longest_hang(&self) -> Option<Duration> {
-        lock(&self.0).by_path.values().filter_map(Condition::hang).max()
+        lock(&self.0.files).by_path.values().filter_map(Condition::hang).max()
     }
 
     pub(crate) fn failed_writes(&self) -> u64 {
-        lock(&self.0).failed_writes
+        lock(&self.0.files).failed_writes
     }
 
     /// Describes each file that hangs, or whose last write has failed.
@@ -142,7 +246,7 @@ impl DataDir {
             Some(lasted) => Some(format!("{} has hung for {} s", name(path), lasted.as_secs())),
             None => Some(format!("{} is not written: {}", name(path), file.recent_failure()?)),
         };
-        lock(&self.0).by_path.iter().filter_map(describe).collect()
+        lock(&self.0.files).by_path.iter().filter_map(describe).collect()
     }
 }
 

@@ -7,6 +7,9 @@
 //! | `state.damaged` | copy of the last file with unreadable parts |
 //! | `lock` | empty; locked while a node runs |
 //!
+//! A running node restores these files if they are deleted, unless another node has taken the
+//! directory. So stop the node before you delete its directory.
+//!
 //! # Format
 //!
 //! A file is a header of eight bytes, followed by frames. A frame has a mark, a kind, a length, a
@@ -46,6 +49,7 @@
 
 pub(crate) mod background_file;
 pub(crate) mod data_dir;
+mod directory_lock;
 mod error;
 mod frame;
 mod model;

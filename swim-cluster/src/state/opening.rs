@@ -184,6 +184,7 @@ fn try_open(
     *claim = claim.take().or_else(|| claims.recv().ok());
     let Some(Claim { name, lacks_state }) = claim else { return Ok(None) };
     disk.access(|| store.claim(name, cluster))?;
+    disk.data_dir.set_lock(Arc::clone(&store.lock));
     drop(progress.send(Step::Written));
     if *lacks_state {
         disk.hand_over(store.state());

@@ -2,13 +2,12 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Write};
-#[cfg(unix)]
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-
-use fs4::TryLockError;
+use std::sync::Arc;
 
 use crate::internal::file::{NewFile, Readers, create_directory, sync_directory_of};
+use crate::state::data_dir::DataDir;
+use crate::state::directory_lock::{DirectoryLock, is_at_path, lock_file, lost};
 use crate::state::error::StateError;
 use crate::state::frame::{self, Damage, HEADER};
 use crate::state::model::State;
@@ -18,8 +17,6 @@ use crate::state::record::Record;
 const FILE: &str = "state";
 /// Copy of the last file with unreadable parts.
 const DAMAGED_FILE: &str = "state.damaged";
-/// Locked while a node uses the directory.
-const LOCK_FILE: &str = "lock";
 /// Largest accepted state file in bytes. A million members take a tenth of it.
 const MAX_FILE: u64 = 1 << 30;
 /// Growth in bytes, in addition to twice the compacted size, after which the file is compacted.
@@ -48,8 +45,13 @@ pub(crate) struct Store {
     /// Whether the file may end in a partial record. If so, the next write compacts it.
     broken: bool,
     state: State,
-    /// Keeps the directory locked.
-    lock: File,
+    pub(super) lock: Arc<DirectoryLock>,
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        self.lock.release();
+    }
 }
 
 impl Store {
@@ -71,10 +73,13 @@ impl Store {
         let failed = |path: PathBuf| move |source| StateError::Io { path, source };
         check_path(directory)?;
         create_directory(directory).map_err(failed(directory.to_owned()))?;
-        let lock = lock(directory)?;
+        let lock = lock_file(directory)?;
         let path = directory.join(FILE);
         let (mut state, damage) = read(&path)?;
         check_owner(directory, state.owner.as_ref(), owner)?;
+        let owner =
+            state.owner.clone().unwrap_or_else(|| (owner.name.into(), owner.cluster.into()));
+        let lock = keep_lock(directory, lock, owner).map_err(failed(directory.to_owned()))?;
         log_damage(&path, &damage);
         if !damage.stretches.is_empty() {
             let copy = directory.join(DAMAGED_FILE);
@@ -102,7 +107,7 @@ impl Store {
             compact: length,
             broken: false,
             state,
-            lock,
+            lock: Arc::new(lock),
         })
     }
 
@@ -135,13 +140,10 @@ impl Store {
     ///
     /// # Errors
     /// The directory cannot be created, or another node uses it by now.
-    pub(super) fn restore(&mut self) -> io::Result<()> {
+    pub(super) fn restore(&mut self, data_dir: &DataDir) -> io::Result<()> {
         // Stays true after an error.
         let was_broken = std::mem::replace(&mut self.broken, true);
-        if !is_at_path(&self.lock, &self.directory.join(LOCK_FILE))? {
-            create_directory(&self.directory)?;
-            self.lock = lock(&self.directory).map_err(io::Error::other)?;
-        }
+        data_dir.check()?;
         self.broken = was_broken || !is_at_path(&self.file, &self.directory.join(FILE))?;
         Ok(())
     }
@@ -175,9 +177,9 @@ impl Store {
             self.length = length;
         } else {
             self.broken = true;
-            if !is_at_path(&self.lock, &self.directory.join(LOCK_FILE))? {
+            if !self.lock.is_locked()? {
                 // Another node may use the directory by now. The next attempt locks it first.
-                return Err(io::Error::other("the data directory was deleted or replaced"));
+                return Err(lost());
             }
             self.rewrite()?;
         }
@@ -212,31 +214,19 @@ pub fn check_path(directory: &Path) -> Result<(), StateError> {
     Err(StateError::Io { path: directory.to_owned(), source })
 }
 
-/// Locks the directory until the returned file is closed or the process ends.
-fn lock(directory: &Path) -> Result<File, StateError> {
-    let path = directory.join(LOCK_FILE);
-    let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-    let file = file.map_err(|source| StateError::Io { path: path.clone(), source })?;
-    match fs4::FileExt::try_lock(&file) {
-        Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(StateError::InUse { path: directory.to_owned() }),
-        Err(TryLockError::Error(source)) => Err(StateError::Io { path, source }),
-    }
-}
-
-/// Returns whether `path` still names this open file. After a backup was restored, it names another
-/// file. Only Unix shows the difference.
-fn is_at_path(file: &File, path: &Path) -> io::Result<bool> {
-    let found = match fs::metadata(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
-        found => found?,
+/// Returns a lock that is not renewed while the directory has the state of another node.
+fn keep_lock(
+    directory: &Path,
+    file: File,
+    (name, cluster): (String, String),
+) -> io::Result<DirectoryLock> {
+    let path = directory.to_owned();
+    let check = move || {
+        let (found, _) = read(&path.join(FILE))?;
+        let owner = Owner { name: &name, has_default_name: false, cluster: &cluster };
+        check_owner(&path, found.owner.as_ref(), owner)
     };
-    let open = file.metadata()?;
-    #[cfg(unix)]
-    let is_same = (open.dev(), open.ino()) == (found.dev(), found.ino());
-    #[cfg(not(unix))]
-    let is_same = open.file_type() == found.file_type();
-    Ok(is_same)
+    DirectoryLock::new(directory, file, Box::new(check))
 }
 
 /// Reads a state file. A missing file is an empty state.

@@ -28,6 +28,8 @@ use crate::state::store::Store;
 const SYNC_DELAY: Duration = Duration::from_secs(5);
 /// Pause after a write, so that the changes of a burst are written together.
 const WRITE_PAUSE: Duration = Duration::from_millis(10);
+/// Interval at which the thread looks for deleted files.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Pause after a failed write.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Longest wait for the disk when the node stops.
@@ -87,7 +89,7 @@ pub(crate) struct StateWriter {
 #[derive(Debug, Clone)]
 pub(super) struct Disk {
     shared: Arc<Shared>,
-    data_dir: DataDir,
+    pub(super) data_dir: DataDir,
     file: PathBuf,
 }
 
@@ -329,17 +331,20 @@ struct Failure {
 
 impl WriterThread {
     fn run(mut self) {
+        let mut check_at = Instant::now() + CHECK_INTERVAL;
         loop {
-            let retry_at = self.failure.as_ref().map(|failure| failure.retry_at);
-            let mut waiting = self.disk.shared.next(self.sync_at.into_iter().chain(retry_at).min());
+            let due = self.failure.as_ref().map_or(check_at, |failure| failure.retry_at);
+            let mut waiting = self.disk.shared.next(self.sync_at.into_iter().chain([due]).min());
             let is_awaited = waiting.save.is_some() || waiting.is_closing;
             let urgent = is_awaited || waiting.overlay.is_some();
             let records = waiting.take_records();
             // After a failure, another node may have locked the directory.
-            let is_retry = self.failure.is_some() && (is_awaited || !self.is_paused());
-            let needs_restore = waiting.save.is_some() || is_retry;
-            let restored =
-                if needs_restore { self.disk.access(|| self.store.restore()) } else { Ok(()) };
+            let is_retry = self.failure.is_some() && is_awaited;
+            let mut restored = Ok(());
+            if waiting.save.is_some() || is_retry || due <= Instant::now() {
+                restored = self.disk.access(|| self.store.restore(&self.disk.data_dir));
+                check_at = Instant::now() + CHECK_INTERVAL;
+            }
             match restored {
                 Ok(()) => self.write(records, is_awaited),
                 Err(_) => {

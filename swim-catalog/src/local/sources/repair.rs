@@ -120,6 +120,7 @@ impl Sources {
 
     /// Makes the files and the running services agree with the lists. Never returns.
     pub(crate) async fn repair(&self) {
+        let mut losses = self.disk.directory.losses();
         loop {
             {
                 let _applying = self.applying.lock().await;
@@ -127,7 +128,11 @@ impl Sources {
             }
             let is_written = self.write(&mut self.disk.turn().await).await.is_ok();
             if is_written && lock(&self.lists).unfit.is_empty() {
-                self.needs_repair.notified().await;
+                tokio::select! {
+                    biased;
+                    () = self.needs_repair.notified() => {}
+                    _ = losses.changed() => {}
+                }
             } else {
                 let _ = timeout(RETRY_PAUSE, self.needs_repair.notified()).await;
                 self.restore().await;

@@ -16,6 +16,7 @@ use super::services::{Files, Stored};
 /// The files of services. Without a data directory, they are empty and each write succeeds.
 #[derive(Debug)]
 pub(crate) struct Disk {
+    pub(crate) directory: DataDir,
     files: Arc<Mutex<Option<Files>>>,
     /// The start of the access that is under way.
     access: watch::Sender<Option<Instant>>,
@@ -31,7 +32,7 @@ pub(crate) struct Turn {
 impl Disk {
     pub(crate) fn new(node: &Node, data_dir: Option<&Path>) -> Self {
         let files = Arc::new(Mutex::new(data_dir.map(|it| Files::new(DataDir::of(node), it))));
-        Self { files, access: watch::Sender::new(None) }
+        Self { directory: DataDir::of(node), files, access: watch::Sender::new(None) }
     }
 
     pub(crate) async fn turn(&self) -> Turn {

@@ -23,7 +23,7 @@ use swim_cluster::internal::run::Run;
 use swim_cluster::internal::{DataDir, lock};
 use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::report_keys::{is_run_by_agent, service_of};
@@ -120,6 +120,7 @@ pub(crate) struct Reports {
     pending: Mutex<Pending>,
     /// `None` without a data directory.
     log: Option<Arc<tokio::sync::Mutex<Log>>>,
+    losses: watch::Receiver<()>,
     renewed: Notify,
     status_changed: Notify,
 }
@@ -148,17 +149,19 @@ struct Log {
     is_read: bool,
     /// Bytes that may be appended until the file is compacted.
     room: usize,
+    losses: watch::Receiver<()>,
 }
 
 impl Reports {
     pub(crate) fn new(node: &Node, data_dir: Option<&Path>) -> Self {
         let log = data_dir.map(|it| {
             let (directory, path) = (DataDir::of(node), it.join("reports.jsonl"));
-            let log = Log { directory, path, run: node.run(), is_read: false, room: 0 };
+            let losses = directory.losses();
+            let log = Log { losses, directory, path, run: node.run(), is_read: false, room: 0 };
             Arc::new(tokio::sync::Mutex::new(log))
         });
         let (pending, renewed, status_changed) = Default::default();
-        Self { pending, log, renewed, status_changed }
+        Self { pending, log, losses: DataDir::of(node).losses(), renewed, status_changed }
     }
 
     /// Returns the reports of a service by their keys.
@@ -243,11 +246,13 @@ impl Reports {
     /// Writes the reports as they arrive. Never returns.
     pub(crate) async fn run(&self) {
         let mut has_failed = false;
+        let mut losses = self.losses.clone();
         loop {
             let needs_stamp = lock(&self.pending).latest.values().any(Report::needs_stamp);
             tokio::select! {
                 biased;
                 () = self.renewed.notified() => {}
+                Ok(()) = losses.changed() => {}
                 () = sleep(Stamp::INTERVAL), if needs_stamp => {}
             }
             match self.write().await {
@@ -277,11 +282,16 @@ impl Reports {
     pub(crate) async fn write(&self) -> io::Result<usize> {
         let Some(log) = &self.log else { return Ok(0) };
         let mut log = Arc::clone(log).lock_owned().await;
+        let is_lost = log.losses.borrow_and_update().has_changed();
+        if is_lost {
+            log.room = 0;
+        }
         let (reports, is_whole, has_change, has_revocation, needs_stamp) = {
             let mut pending = lock(&self.pending);
             let needs_stamp = pending.latest.values().any(Report::needs_stamp);
             let is_current = pending.unwritten.is_empty() && log.room > 0 && !needs_stamp;
-            if is_current || pending.latest.is_empty() && pending.former.is_empty() {
+            let is_empty = pending.latest.is_empty() && pending.former.is_empty();
+            if is_current || is_empty && !is_lost {
                 return Ok(0);
             }
             if !log.is_read {
@@ -298,19 +308,19 @@ impl Reports {
                 Ok(write_lines(file, &reports)? + write_lines(file, stamp.as_slice())?)
             };
             let (directory, path) = (log.directory.clone(), log.path.clone());
-            directory.write(&path, || {
+            let written = directory.write(&path, || {
                 let written = match is_whole {
                     true => log.replace(write),
                     false => log.append(write, has_change),
                 };
                 written.inspect_err(|_| {
-                    log.room = 0;
                     // A restart must not bring back an instance that has failed. This needs no room.
                     if has_revocation {
                         log.revoke();
                     }
                 })
-            })
+            });
+            written.inspect_err(|_| log.room = 0)
         });
         written.await?
     }

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value, json};
 use swim_cluster::internal::DataDir;
 use swim_cluster::internal::file::is_unconfirmed;
+use tokio::sync::watch;
 
 use super::document::{self, Document, HOST_MAINTENANCE};
 use super::format1;
@@ -225,11 +226,13 @@ pub(crate) struct Files {
     top: Map<String, Value>,
     /// Whether the files may differ from the fields above.
     is_in_doubt: bool,
+    losses: watch::Receiver<()>,
 }
 
 impl Files {
     pub(super) fn new(directory: DataDir, data_dir: &Path) -> Self {
         Self {
+            losses: directory.losses(),
             directory,
             main: data_dir.join("services.json"),
             extended: data_dir.join("services.extended.json"),
@@ -288,11 +291,13 @@ impl Files {
         // A write that has failed in the second file has left its maintenance in the first.
         let mut top = self.top.clone();
         stored.put_maintenance(&mut top);
-        !self.is_in_doubt && self.stored == *stored && top == self.top
+        let is_lost = self.losses.borrow().has_changed();
+        !self.is_in_doubt && !is_lost && self.stored == *stored && top == self.top
     }
 
     /// Replaces the contents. After an error, the services are unchanged unless it is unconfirmed.
     pub(super) fn write(&mut self, next: Stored) -> io::Result<()> {
+        self.is_in_doubt |= self.losses.borrow_and_update().has_changed();
         let (mut both, mut is_decided_last) = (self.stored.extensions(), false);
         let after = next.extensions();
         let ids: BTreeSet<String> = both.keys().chain(after.keys()).cloned().collect();

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use proptest::prelude::*;
 
+use crate::state::directory_lock::LOCK_FILE;
 use crate::state::record::Remembered;
 use crate::state::store::*;
 use crate::state::{Overlay, Place, Standing};
@@ -206,7 +207,9 @@ fn restored_backup_is_locked_and_overwritten() {
     fs::create_dir_all(&directory.0).unwrap();
     fs::write(directory.file(), backup).unwrap();
     fs::write(directory.0.join(LOCK_FILE), "").unwrap();
-    store.restore().unwrap();
+    let data_dir = DataDir::default();
+    data_dir.set_lock(Arc::clone(&store.lock));
+    store.restore(&data_dir).unwrap();
     store.write(vec![Record::Clock(7)]).unwrap();
     assert_eq!(read(&directory.file()).unwrap().0.clock, 7);
     let second = open(&directory.0, OWNER, 1).unwrap_err();

@@ -109,6 +109,7 @@ async fn restart_beside_successor(leaves: bool) {
         alive(&again, 2).await;
         alive(&seed, 2).await;
     }
+    again.abort().await;
     std::fs::remove_dir_all(directory).unwrap();
 }
 

@@ -237,8 +237,14 @@ async fn save_restores_a_deleted_directory() {
 async fn node_without_lock_does_not_overwrite_the_state() {
     let directory = unused_dir("taken-over");
     let first = start_first(&Network::new(), &directory, 1).await;
-    std::fs::remove_dir_all(&directory).expect("a directory");
-    let second = start_first(&Network::new(), &directory, 1).await;
+    // On a busy machine, the first node can restore its directory before the second one starts.
+    let second = loop {
+        std::fs::remove_file(directory.join("lock")).expect("a lock");
+        match builder(&Network::new(), 1).data_dir(&directory).spawn().await {
+            Ok(second) => break second,
+            Err(error) => assert!(error.to_string().contains("another agent"), "{error}"),
+        }
+    };
     second.update_metadata("role", "db").await.expect("a running agent");
     second.save().await.expect("a disk");
     let error = first.save().await.expect_err("the second node has the lock");

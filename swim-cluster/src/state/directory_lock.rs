@@ -1,0 +1,161 @@
+//! The lock of a data directory. It is taken again if the directory was deleted or replaced.
+//!
+//! A lock belongs to a file and not to its name. After a deletion, it keeps no other node away.
+
+use std::fs::{self, File, Metadata, OpenOptions};
+#[cfg(unix)]
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::{fmt, io};
+
+use fs4::TryLockError;
+
+use crate::internal::file::create_directory;
+use crate::internal::lock;
+use crate::state::error::StateError;
+
+/// Locked while a node uses the directory.
+pub(super) const LOCK_FILE: &str = "lock";
+
+/// Fails if the files in the directory belong to another node.
+type OwnerCheck = Box<dyn Fn() -> Result<(), StateError> + Send + Sync>;
+
+/// The right of a node to write to its directory.
+pub(super) struct DirectoryLock {
+    path: PathBuf,
+    /// The path without symbolic links, as it was at the start.
+    real_path: PathBuf,
+    check_owner: OwnerCheck,
+    tenure: Mutex<Tenure>,
+    /// The directory as it was last seen, for its permissions.
+    last_seen: Mutex<Metadata>,
+}
+
+enum Tenure {
+    Locked(File),
+    Lost,
+    /// The node has stopped. Its catalog and handlers write their files once more after that.
+    Released {
+        was_locked: bool,
+    },
+}
+
+impl fmt::Debug for DirectoryLock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DirectoryLock").field("path", &self.path).finish_non_exhaustive()
+    }
+}
+
+impl DirectoryLock {
+    /// Keeps the `file` of [`lock_file`].
+    pub(super) fn new(path: &Path, file: File, check_owner: OwnerCheck) -> io::Result<Self> {
+        Ok(Self {
+            path: path.to_owned(),
+            // Some file systems of Windows have no such path.
+            real_path: fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()),
+            check_owner,
+            tenure: Mutex::new(Tenure::Locked(file)),
+            last_seen: Mutex::new(fs::metadata(path)?),
+        })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the path of a file within the directory, or `None` if the file is elsewhere.
+    pub(super) fn relative<'a>(&self, file: &'a Path) -> Option<&'a Path> {
+        file.strip_prefix(&self.path).or_else(|_| file.strip_prefix(&self.real_path)).ok()
+    }
+
+    pub(super) fn is_locked(&self) -> io::Result<bool> {
+        self.is_valid(&lock(&self.tenure))
+    }
+
+    fn is_valid(&self, tenure: &Tenure) -> io::Result<bool> {
+        let Tenure::Locked(file) = tenure else { return Ok(false) };
+        is_at_path(file, &self.path.join(LOCK_FILE))
+    }
+
+    /// Makes sure that the node may write. Returns true if that has needed a new lock.
+    ///
+    /// # Errors
+    /// The directory cannot be created, or another node has taken it.
+    pub(super) fn renew(&self) -> io::Result<bool> {
+        let mut tenure = lock(&self.tenure);
+        if let Tenure::Released { was_locked } = *tenure {
+            return if was_locked { Ok(false) } else { Err(lost()) };
+        }
+        let seen = fs::metadata(&self.path);
+        if self.is_valid(&tenure)? {
+            *lock(&self.last_seen) = seen?;
+            return Ok(false);
+        }
+        *tenure = Tenure::Lost;
+        if !self.path.try_exists()? {
+            self.create()?;
+        }
+        let file = lock_file(&self.path).map_err(io::Error::other)?;
+        (self.check_owner)().map_err(io::Error::other)?;
+        *tenure = Tenure::Locked(file);
+        Ok(true)
+    }
+
+    fn create(&self) -> io::Result<()> {
+        let created = match create_directory(&self.path) {
+            // The path has a symbolic link whose target was deleted.
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                create_directory(&self.real_path)
+            }
+            created => created,
+        };
+        let former = lock(&self.last_seen);
+        // Only root and the members of a group may choose it.
+        #[cfg(unix)]
+        let _ = std::os::unix::fs::chown(&self.path, None, Some(former.gid()));
+        // Also after a failed sync, because the next attempt finds the directory.
+        created.and(fs::set_permissions(&self.path, former.permissions()))
+    }
+
+    /// Unlocks the directory for good.
+    pub(super) fn release(&self) {
+        let mut tenure = lock(&self.tenure);
+        *tenure = Tenure::Released { was_locked: self.is_valid(&tenure).unwrap_or(false) };
+    }
+}
+
+/// Returns the error of a write without the lock.
+pub(super) fn lost() -> io::Error {
+    io::Error::other("the data directory was deleted or replaced")
+}
+
+/// Locks the directory until the returned file is closed or the process ends.
+pub(super) fn lock_file(directory: &Path) -> Result<File, StateError> {
+    let path = directory.join(LOCK_FILE);
+    let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
+    let file = file.map_err(|source| StateError::Io { path: path.clone(), source })?;
+    match fs4::FileExt::try_lock(&file) {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => Err(StateError::InUse { path: directory.to_owned() }),
+        Err(TryLockError::Error(source)) => Err(StateError::Io { path, source }),
+    }
+}
+
+/// Returns whether `path` still names this open file. After a backup was restored, it names another
+/// file. Only Unix shows the difference.
+pub(super) fn is_at_path(file: &File, path: &Path) -> io::Result<bool> {
+    let found = match fs::metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+        found => found?,
+    };
+    let open = match file.metadata() {
+        Err(error) if error.kind() == io::ErrorKind::StaleNetworkFileHandle => return Ok(false),
+        open => open?,
+    };
+    #[cfg(unix)]
+    let is_same = (open.dev(), open.ino()) == (found.dev(), found.ino());
+    #[cfg(not(unix))]
+    let is_same = open.file_type() == found.file_type();
+    Ok(is_same)
+}
