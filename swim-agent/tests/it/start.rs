@@ -245,3 +245,23 @@ fn agent_raises_a_low_limit_of_open_files() {
         assert_eq!(files.matches("2000").count(), 2, "{files}");
     }
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn low_limit_of_files_shrinks_the_stream_queue() {
+    let script = "ulimit -n 1024 && exec \"$0\" \"$@\"";
+    let mut shell = std::process::Command::new("sh");
+    crate::common::without_settings(&mut shell).args(["-c", script, env!("CARGO_BIN_EXE_swim")]);
+    shell.args(QUIET).args(["--http-addr=127.0.0.1:0", "--unknown-peer-streams=0"]);
+    let agent = Agent::of("a", shell);
+    let folder = format!("/proc/{}/fd", agent.process.pid().as_raw_nonzero());
+    let open_files = || fs::read_dir(&folder).unwrap().count();
+    let before = open_files();
+    let connect = |_| TcpStream::connect(agent.gossip).unwrap();
+    let _streams = Vec::from_iter((0..150).map(connect));
+    let accepted = || agent.get("/v1/info")["counters"]["streams_accepted"].as_u64().unwrap();
+    until("all are accepted", || accepted() >= 150);
+    // One host gets up to 32 slots, and 64 streams wait. The rest is for the API.
+    let added = open_files().saturating_sub(before);
+    assert!(added <= 110, "{added}");
+}
