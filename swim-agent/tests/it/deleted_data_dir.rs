@@ -87,7 +87,7 @@ fn assert_restart_finds_all(data: &Path) {
 #[test]
 fn all_files_come_back_without_a_command() {
     let (agent, data) = filled("all");
-    let keys = fs::read(data.join("keyring")).unwrap();
+    let key = fs::read_to_string(data.join("keyring")).unwrap();
     let delete = || fs::remove_dir_all(&data).unwrap();
     let remove = |(file, _): &(&str, &str)| fs::remove_file(data.join(file)).unwrap();
     let empty = || FILES.iter().for_each(remove);
@@ -104,7 +104,7 @@ fn all_files_come_back_without_a_command() {
     }
     let mode = |file| fs::metadata(data.join(file)).unwrap().permissions().mode() & 0o777;
     assert_eq!([".", "keyring", "services.json"].map(mode), [0o710, 0o600, 0o600]);
-    assert_eq!(fs::read(data.join("keyring")).unwrap(), keys);
+    assert!(has(&data, "keyring", &key));
     let flag = format!("--data-dir={}", data.display());
     let second =
         run(&["agent", "--bind=127.0.0.1:0", "--http-addr=none", "--log-level=off", &flag]);

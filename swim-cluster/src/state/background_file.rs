@@ -135,11 +135,16 @@ impl BackgroundFile {
         }
     }
 
-    /// Writes the file now if it is outdated, and waits for that.
+    /// Writes the file now if it is outdated or lost, and waits for that.
     ///
     /// # Errors
     /// The write has failed.
     pub async fn flush(&self, contents: impl FnOnce() -> Contents) -> Result<(), String> {
+        let directory = self.0.directory.clone();
+        if directory.longest_hang().is_none() {
+            // A write reports the same error.
+            let _ = blocking::spawn(&Handle::current(), move || directory.check()).await;
+        }
         let (mut state, is_free) =
             (self.0.state.subscribe(), |it: &State| it.phase != Phase::Writing);
         drop(state.wait_for(is_free).await);

@@ -147,13 +147,16 @@ impl DataDir {
     }
 
     fn note_loss(&self, directory: &DirectoryLock) {
-        lock(&self.0.files).by_path.values_mut().for_each(|file| file.is_stored = false);
+        // Under one lock, so that a concurrent check finds either the missing file or the signal.
+        let mut files = lock(&self.0.files);
+        files.by_path.values_mut().for_each(|file| file.is_stored = false);
+        self.0.losses.send_replace(());
+        drop(files);
         let path = directory.path();
         tracing::warn!(
             target: LOG_TARGET,
             "files of the data directory {path:?} were deleted or replaced, and are written again"
         );
-        self.0.losses.send_replace(());
     }
 
     /// Looks for a loss, on this thread.
