@@ -47,11 +47,12 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         rumor: &Rumor,
         by: Option<MemberIdx>,
     ) {
-        self.record_other_verdict(now, rumor.member);
         if rumor.accusers.contains(rumor.member) {
             self.handle_reported_crash(now, rumor.member, rumor.incarnation, by);
         } else if self.cx.table.state(rumor.member) == Some(MemberState::Alive) {
             self.schedule_check(now, rumor.member, rumor.incarnation, by);
+        } else {
+            self.record_other_verdict(now, rumor.member);
         }
     }
 

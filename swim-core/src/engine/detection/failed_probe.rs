@@ -53,6 +53,17 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         !(probe.stream.is_missing && needs_stream)
     }
 
+    /// Returns true if only streams pass, and some member has answered during a probe. Nobody relays
+    /// for a stream, so the answer of a relay would show no more.
+    pub(super) fn has_answer_by_stream(&self, probe: &Probe) -> bool {
+        self.detection.stream_fallback.only_streams_pass(&self.cx.config)
+            && self.detection.receive_clock.has_answer_since(probe.pings.first())
+    }
+
+    fn is_connected(&self, probe: &Probe) -> bool {
+        probe.has_reached_others() || self.has_answer_by_stream(probe)
+    }
+
     fn has_received_nothing(&self, probe: &Probe) -> bool {
         probe.messages_before == self.detection.receive_clock.messages()
     }
@@ -78,7 +89,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// probably cut off: it stops its clock, and accuses no one.
     fn weigh_failure(&mut self, now: Time, probe: &Probe) -> Accusers {
         let expects_nacks = self.cx.config.indirect_probes > 0 && self.cx.config.mechanisms.nack;
-        if expects_nacks && !probe.has_reached_others() && self.cx.detects_isolation() {
+        if expects_nacks && !self.is_connected(probe) && self.cx.detects_isolation() {
             if self.cx.checks_verdicts() {
                 self.detection.receive_clock.stop(now, probe.pings.first());
             }
@@ -107,7 +118,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let is_last =
             self.detection.suspicions.is_expired(probe.member) && self.cx.detects_isolation();
-        if probe.has_reached_others() && self.cx.detects_isolation() && mechanisms.absolve {
+        if self.is_connected(probe) && self.cx.detects_isolation() && mechanisms.absolve {
             // The silent relays are dead or cut off, because others answer in time.
             self.detection.local_health.improve();
         } else if is_new || is_last && !self.has_received_nothing(probe) {

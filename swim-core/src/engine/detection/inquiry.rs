@@ -126,11 +126,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         // Relays that have reaped the member never report a failure.
         let is_retry =
             self.detection.suspicions.get(probe.member).is_some_and(|it| it.retries() > 0);
-        // Where only streams pass, any answer shows as much as that of a monitor.
-        let is_connected = self.detection.stream_fallback.only_streams_pass(&self.cx.config)
-            && self.detection.receive_clock.has_answer_since(probe.pings.first());
         let is_conclusive = (relays.tried | relays.reached) != 0
-            || is_connected
+            || self.has_answer_by_stream(probe)
             || is_retry && probe.has_reached_others();
         if is_conclusive && self.has_asked(probe) {
             self.suspector().decide(now, probe.member);

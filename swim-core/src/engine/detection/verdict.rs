@@ -60,9 +60,11 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Records that another member has reported the death of this node's suspect. The silence is
     /// then no longer explained by this node's own trouble.
     pub(crate) fn record_other_verdict(&mut self, now: Time, member: MemberIdx) {
-        if let Some(suspicion) = self.detection.suspicions.get_mut(member)
-            && !std::mem::replace(&mut suspicion.has_other_verdict, true)
-        {
+        let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
+        let is_first = !std::mem::replace(&mut suspicion.has_other_verdict, true);
+        if suspicion.silence().is_none() {
+            self.start_waiting(now, member, Role::Follower);
+        } else if is_first {
             self.rearm_expiry(now, member);
         }
     }
