@@ -103,8 +103,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.cx.transmit(to, Message::Gossip(&[rumor]), self.out);
         }
         let needs_stream = self.only_streams_reach(member);
-        let has_stream = (wants_stream || needs_stream)
-            && self.cx.tries_streams()
+        let is_stream_due = (wants_stream || needs_stream) && self.cx.tries_streams();
+        let has_stream = is_stream_due
             && (self.detection.suspicions.is_expired(member)
                 || self.cx.budget.take_monitor_stream());
         if has_stream {
@@ -115,6 +115,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             if let Some(rumor) = accusation {
                 self.cx.send_by_stream(to, Message::Gossip(&[rumor]), self.out);
             }
+        } else if is_stream_due {
+            self.detection.suspicions.set_unreached_since(member, now);
         }
         if has_stream || !needs_stream {
             self.detection.recent_pings.record_ping(now, member, now);

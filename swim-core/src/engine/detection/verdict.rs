@@ -2,8 +2,8 @@
 //! that started after that has failed.
 //!
 //! The node's own outages do not count towards the pause, until another member reports the death.
-//! Gossip can start the clock, and nothing can end it early. `crash.rs` has the only other way to a
-//! death. The protocols of the papers need no last probe, and accept the verdicts of others.
+//! Nothing shortens the pause itself. `crash.rs` has the only other way to a death. The protocols of
+//! the papers need no last probe, and accept the verdicts of others.
 
 use std::time::Duration;
 
@@ -66,15 +66,6 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             self.start_waiting(now, member, Role::Follower);
         } else if is_first {
             self.rearm_expiry(now, member);
-        }
-    }
-
-    /// Continues a `former` silence in a new suspicion. Only others have reached the member between
-    /// the two.
-    pub(crate) fn continue_silence(&mut self, member: MemberIdx, former: Silence) {
-        if let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member) {
-            let silence = Silence { unreached_since: former.unreached_since, ..silence };
-            self.detection.suspicions.set_phase(member, Phase::Waiting(silence));
         }
     }
 

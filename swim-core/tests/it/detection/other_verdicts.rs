@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use swim_core::MemberState::{Alive, Dead, Suspect};
-use swim_core::{GossipMessage, MemberState, MemberUpdate, Options};
+use swim_core::{Connection, GossipMessage, MemberState, MemberUpdate, Options};
 
 use crate::support::addr;
 use crate::support::lone::{Lone, accusation, claim};
@@ -90,4 +90,12 @@ fn time_of_rare_pings_does_not_count() {
     lone.gossip(2, vec![claim(1, Dead)]);
     lone.run(19.0);
     assert_eq!(lone.state(1), Some(Suspect));
+}
+
+#[test]
+fn time_before_a_missing_stream_does_not_count() {
+    let mut lone = back_from_outage();
+    lone.connection(1, Connection::NotOpened);
+    lone.gossip(2, vec![claim(1, Dead)]);
+    assert_eq!(states_around_the_end(lone), [Suspect, Suspect]);
 }
