@@ -254,7 +254,7 @@ impl Identification<'_> {
 
     /// Handles the answer of an agent that belongs to this node's cluster.
     fn handle_cluster_member(&mut self, source: SocketAddr, name: &str) -> Identified {
-        // A member still sends for a moment after its leave. A join would ask its host without end.
+        // A member still sends for a moment after its leave. A join would make its address a seed.
         let has_just_left = self.env.protocol.record(name).is_some()
             && self.env.unlisted.absence(name) == Some(Absence::Left);
         if self.env.is_single_node && !has_just_left {

@@ -77,7 +77,7 @@ impl NodeCore {
     /// Reports the pings that have found no stream, because they are no evidence of a failure.
     #[inline]
     pub(super) fn report_unsent_pings(&mut self) {
-        while let Some(to) = self.outbox.streams.unsent_pings.pop() {
+        while let Some(to) = self.outbox.streams.pings.unsent.pop() {
             self.report(to, Connection::NotOpened);
         }
     }

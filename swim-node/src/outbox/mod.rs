@@ -7,6 +7,7 @@
 mod open_packet;
 pub(crate) mod origin;
 mod packing;
+mod pings;
 mod replies;
 pub(crate) mod streams;
 
@@ -15,7 +16,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use swim_core::{MemberId, MemberState, MessageRef, Updates};
+use swim_core::{MemberId, MessageRef, Updates};
 use swim_wire::{Codec, EncodedGossip, ExtensionFrame};
 
 use crate::access::Allowed;
@@ -28,6 +29,7 @@ use crate::signatures::Signatures;
 use crate::transport::{StreamId, Transmit, TransportInfo};
 use open_packet::OpenPacket;
 use origin::Origin;
+use pings::Target;
 use streams::{OutboundStreams, Purpose};
 
 /// Maximum buffers that are kept for later packets: enough for a round of gossip.
@@ -201,8 +203,7 @@ impl Outbox {
     /// Sends a ping by stream, and beside it one to the port for watches if a refusal would count.
     pub(crate) fn ping_by_stream(&mut self, env: &Env, to: SocketAddr, ping: MessageRef<'_>) {
         self.send_by_stream(to, ping);
-        self.open.is_to_suspect =
-            env.protocol.record_at(&to).is_some_and(|it| it.state != MemberState::Alive);
+        self.open.target = Target::at(to, &env.protocol);
         if self.streams.has_watch_port && env.protocol.awaits_refusal(env.now, to) {
             self.ask_by_stream(to, &[], Purpose::PortProbe);
         }

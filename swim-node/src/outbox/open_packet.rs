@@ -6,6 +6,7 @@ use bytes::BytesMut;
 use swim_core::MessageRef;
 
 use crate::guard::rules::{Delivery, rule};
+use crate::outbox::pings::Target;
 use crate::outbox::streams::Purpose;
 
 /// A packet to one address, to which messages can still be appended.
@@ -21,8 +22,8 @@ pub(crate) struct OpenPacket {
     pub(crate) has_request: bool,
     pub(crate) has_probe: bool,
     pub(crate) has_fetch: bool,
-    /// Whether the packet has a ping by stream that will probably get no answer.
-    pub(crate) is_to_suspect: bool,
+    /// The receiver, if the packet has a ping by stream.
+    pub(crate) target: Target,
     /// Whether the packet is sent even if that needs a new connection.
     pub(crate) is_urgent: bool,
     /// Start of the last message, if that is a `Gossip`.

@@ -173,7 +173,7 @@ impl Outbox {
             return self.streams.send_fetch(to, packet, self.clock.now());
         }
         if purpose == Purpose::Probe {
-            return self.streams.send_ping(to, packet, self.open.is_to_suspect, self.clock.now());
+            return self.streams.send_ping(to, packet, self.open.target, self.clock.now());
         }
         let is_sent = self.streams.send(to, packet, purpose, self.clock.now());
         if !is_sent && purpose == Purpose::Request {

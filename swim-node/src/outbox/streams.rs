@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 
+use super::pings::{Pings, Target};
 use crate::encryption::Carrier;
 use crate::guard::challenge::address::STREAM_TIMEOUT;
 use crate::links::transfer::Tracker;
@@ -40,8 +41,6 @@ const MAX_WAIT: Duration = Duration::from_secs(10);
 /// Timeout for the first byte of the answer to a probe or gossip. A later answer is useless. The
 /// kernel of a frozen host accepts all data, so only an answer shows that the member runs.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Age up to which an unanswered ping stands for a further one, because TCP soon repeats it.
-const FRESH_PING: Duration = Duration::from_secs(2);
 /// Timeout of a whole exchange: all members of a large cluster over a slow link.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time after which a refusal is of no use, because its probe has ended.
@@ -147,10 +146,7 @@ pub(crate) struct OutboundStreams {
     frames: BTreeMap<StreamId, Tracker>,
     /// The packets of the open streams that fetch user events.
     fetches: BTreeMap<StreamId, BytesMut>,
-    /// The receiver and the start of each open stream with a ping.
-    pings: BTreeMap<StreamId, (SocketAddr, Instant)>,
-    /// Receivers of pings for which no stream was free.
-    pub(crate) unsent_pings: Vec<SocketAddr>,
+    pub(crate) pings: Pings,
     /// Number of open streams in each set of slots.
     used: [usize; 5],
     next_id: u64,
@@ -204,33 +200,27 @@ impl OutboundStreams {
         false
     }
 
-    /// Sends a ping. A silent member holds its stream for seconds, and many of them must not take
-    /// the streams by which this node reaches the others. So the reserved streams are not for
-    /// suspects. Once streams get scarce, repetitions are left out, and suspects get less time.
+    /// Sends a ping, unless it would take a stream that others need.
     pub(super) fn send_ping(
         &mut self,
         to: SocketAddr,
         packet: BytesMut,
-        is_suspect: bool,
+        target: Target,
         now: Instant,
     ) {
-        let is_fresh =
-            |&(receiver, start): &(_, Instant)| receiver == to && now < start + FRESH_PING;
-        if self.pings.len() >= FOR_PROBES && self.pings.values().any(is_fresh) {
+        if self.pings.is_needless(to, now) {
             return;
         }
-        if self.has_slot(Purpose::Probe) && (!is_suspect || self.pings.len() < MAX_REQUESTS) {
-            self.pings.insert(self.next_id(), (to, now));
-            self.open(to, packet, Purpose::Probe);
-            if is_suspect
-                && self.pings.len() > MAX_REQUESTS / 2
-                && let Some((stream, _)) = self.ready.back_mut()
-            {
-                stream.first_byte_timeout = FRESH_PING;
-            }
-        } else {
+        if !self.has_slot(Purpose::Probe) || !self.pings.has_room(target) {
             self.withheld += 1;
-            self.unsent_pings.push(to);
+            return self.pings.unsent.push(to);
+        }
+        self.pings.start(self.next_id(), to, now);
+        self.open(to, packet, Purpose::Probe);
+        if let Some((timeout, (stream, _))) =
+            self.pings.short_timeout(target).zip(self.ready.back_mut())
+        {
+            stream.first_byte_timeout = timeout;
         }
     }
 
@@ -352,7 +342,7 @@ impl OutboundStreams {
         let stream = self.open.remove(&id)?;
         self.frames.remove(&id);
         self.fetches.remove(&id);
-        self.pings.remove(&id);
+        self.pings.end(id);
         self.used[stream.purpose.slots(self.limits).0] -= 1;
         debug_assert_eq!(self.used.iter().sum::<usize>(), self.open.len());
         self.send_waiting(now);
@@ -408,12 +398,12 @@ mod tests {
         let (streams, now) = (&mut OutboundStreams::default(), Instant::now());
         let host = |host| SocketAddr::from(([10, 0, 0, host], 7946));
         for suspect in (0..50).chain(0..10) {
-            streams.send_ping(host(suspect), BytesMut::new(), true, now);
+            streams.send_ping(host(suspect), BytesMut::new(), Target::Suspect, now);
         }
-        streams.send_ping(host(50), BytesMut::new(), false, now);
-        streams.send_ping(host(0), BytesMut::new(), true, now + FRESH_PING);
+        streams.send_ping(host(50), BytesMut::new(), Target::Alive, now);
+        streams.send_ping(host(0), BytesMut::new(), Target::Suspect, now + FIRST_BYTE_TIMEOUT);
         assert_eq!(
-            (streams.ready.len(), &streams.unsent_pings[..]),
+            (streams.ready.len(), &streams.pings.unsent[..]),
             (49, &[48, 49, 0].map(host)[..])
         );
     }
