@@ -17,6 +17,8 @@ use crate::time::{Time, micros};
 
 /// Maximum number of events to compare. Older gaps were revealed by later events.
 const WINDOW: usize = 1_024;
+/// The end of a range that includes all events which its sender does not know yet.
+const OPEN_END: u64 = u64::MAX;
 /// Number of gossip intervals after which an event has reached all members.
 pub(super) const ON_THE_WAY: u32 = 5;
 /// Number of probe intervals for which an event is offered to members that only streams reach.
@@ -141,7 +143,7 @@ impl<P: Profile> Engine<P> {
         let (above, mut upto) = events.window(settled).unwrap_or((oldest, oldest));
         if events.archive.is_quiet_since(settled) {
             // The bridge may have later events.
-            upto = u64::MAX;
+            upto = OPEN_END;
         }
         if above < upto && events.history != History::AwaitsClock {
             self.send_summary(Dest::Member(bridge), above, upto, out);
@@ -216,7 +218,7 @@ impl<P: Profile> Engine<P> {
         if history == History::AwaitsClock && self.membership.join.is_asked(source.address) {
             return true;
         }
-        let only_clock = recent.above == recent.clock && recent.upto != u64::MAX;
+        let only_clock = recent.above == recent.clock && recent.upto != OPEN_END;
         history != History::Begun
             && only_clock
             && self.user_events.archive.is_empty()
