@@ -33,7 +33,7 @@ pub(in crate::search) fn judge(schedule: &Schedule, history: &History) -> Option
             [fault] if fault.is_active(at) => {
                 time_to_replace(schedule, fault).is_some_and(|time| at > fault.at + time)
             }
-            [fault] => end_of_doubt(schedule, fault).is_some_and(|end| {
+            [fault] => end_of_doubt(schedule, history, fault).is_some_and(|end| {
                 at.since(end.max(last_led)) > HANDOVER
                     || at.since(end.max(last_clear)) > STABLE_FOR + HANDOVER
             }),
@@ -80,12 +80,16 @@ fn time_to_replace(schedule: &Schedule, fault: &Step) -> Option<Duration> {
     }
 }
 
-/// Returns the end of a fault. A successor that finds its predecessor still listed waits its own
-/// pause, and may be the next to lead.
-fn end_of_doubt(schedule: &Schedule, fault: &Step) -> Option<Time> {
+/// Returns the end of a fault. The leader's successor is next by name, and waits its own pause if
+/// it finds its predecessor still listed.
+fn end_of_doubt(schedule: &Schedule, history: &History, fault: &Step) -> Option<Time> {
     let end = fault.end()?;
+    let leader = history.processes().find(|it| it.is_running(Time(fault.at.0 - 1)));
+    let hits_leader = leader.is_some_and(|it| fault.hosts.contains(&it.host));
     match (fault.action, time_to_replace(schedule, fault)) {
-        (Action::Stop(_, Comeback::Successor), Some(time)) if end < fault.at + time => {
+        (Action::Stop(_, Comeback::Successor), Some(time))
+            if hits_leader && end < fault.at + time =>
+        {
             Some(end + time)
         }
         _ => Some(end + delay_of_return(schedule, fault)),

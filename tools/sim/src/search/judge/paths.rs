@@ -73,12 +73,21 @@ impl<'a> Paths<'a> {
                 }
             }
             worst_loss = worst_loss.max(loss);
+            round_trip += self.wait_for_cpu(to, at);
         }
         let udp_works = has_udp && worst_loss <= MAX_LOSS && round_trip <= MAX_ROUND_TRIP;
         // A stream needs a round trip for its handshake.
         let tcp_works =
             has_tcp && worst_loss <= MAX_LOSS_OF_TCP && 2 * round_trip <= MAX_ROUND_TRIP;
         !udp_works && !tcp_works || self.is_stalled(one, at) || self.is_stalled(other, at)
+    }
+
+    fn wait_for_cpu(&self, host: MemberIdx, at: Time) -> Duration {
+        let wait = |step: &Step| match step.action {
+            Action::Slow(wait) if step.is_active(at) && step.hosts.contains(&host) => Some(wait),
+            _ => None,
+        };
+        self.schedule.steps.iter().filter_map(wait).max().unwrap_or_default()
     }
 
     pub(super) fn is_stalled(&self, host: MemberIdx, at: Time) -> bool {
