@@ -8,8 +8,7 @@ use std::collections::BTreeSet;
 use rustls::pki_types::CertificateDer;
 use x509_parser::num_bigint::BigUint;
 use x509_parser::oid_registry::{
-    OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER, OID_X509_EXT_ISSUER,
-    OID_X509_EXT_ISSUER_DISTRIBUTION_POINT,
+    OID_X509_EXT_DELTA_CRL_INDICATOR, OID_X509_EXT_ISSUER, OID_X509_EXT_ISSUER_DISTRIBUTION_POINT,
 };
 use x509_parser::revocation_list::CertificateRevocationList;
 use x509_parser::x509::ReasonCode;
@@ -46,7 +45,7 @@ impl Revocations {
     pub(super) fn add_lists(&mut self, Lists(lists): &Lists) {
         for list in lists {
             let mut revoked = list.revoked.clone();
-            for later in lists.iter().filter(|it| it.is_after(list)) {
+            for later in lists.iter().filter(|it| it.can_release(list)) {
                 for serial in later.released.intersection(&list.on_hold) {
                     revoked.remove(serial);
                 }
@@ -91,20 +90,24 @@ pub(super) struct Lists(Vec<List>);
 
 struct List {
     issuer: String,
-    /// The issuer's key and the list's scope. Only the numbers of one series have an order.
-    series: [Option<Vec<u8>>; 2],
+    /// The public key that has verified the signature. Anybody can claim a name or a key ID.
+    key: Option<Vec<u8>>,
+    scope: Option<Vec<u8>>,
+    is_delta: bool,
     number: Option<BigUint>,
     revoked: BTreeSet<Serial>,
     /// The revoked certificates that can be released.
     on_hold: BTreeSet<Serial>,
-    /// Only a delta list has such entries (RFC 5280, section 5.3.1).
     released: BTreeSet<Serial>,
 }
 
 impl List {
-    fn is_after(&self, other: &Self) -> bool {
-        let is_same_series = self.issuer == other.issuer && self.series == other.series;
-        is_same_series && other.number.is_some() && self.number > other.number
+    /// Only a later delta list of the same series releases holds (RFC 5280, section 5.3.1).
+    fn can_release(&self, other: &Self) -> bool {
+        let is_same_key = self.key.is_some() && self.key == other.key;
+        let is_same_series = self.issuer == other.issuer && self.scope == other.scope;
+        let is_later = other.number.is_some() && self.number > other.number;
+        self.is_delta && is_same_key && is_same_series && is_later
     }
 }
 
@@ -127,12 +130,14 @@ impl Lists {
         let issuer = AuthorityId::of_issuer(list.issuer().as_raw(), list.extensions());
         let mut signers = known.iter().filter(|(_, link)| link.subject.may_be(&issuer)).peekable();
         let mut warnings = Vec::new();
-        if signers.peek().is_none() {
+        let is_unknown = signers.peek().is_none();
+        let key = signers.find_map(|(signer, _)| verifying_key(&list, signer));
+        if is_unknown {
             warnings.push(format!(
                 "{name} is from no authority in these files; it is used without a check of its \
                  signature"
             ));
-        } else if !signers.any(|(signer, _)| is_signed_by(&list, signer)) {
+        } else if key.is_none() {
             return Err(format!(
                 "{name} has no valid signature of that authority: get a list that is signed with \
                  its key and SHA-256"
@@ -150,12 +155,12 @@ impl Lists {
         };
         let is_released = |reason| matches!(reason, Some((_, ReasonCode::RemoveFromCRL)));
         let revoked = entries().filter(|entry| !is_released(entry.reason_code()));
-        let names_series =
-            [OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER, OID_X509_EXT_ISSUER_DISTRIBUTION_POINT];
+        let extension = |oid| list.tbs_cert_list.find_extension(&oid);
         self.0.push(List {
             issuer: normalized(list.issuer()),
-            series: names_series
-                .map(|oid| list.tbs_cert_list.find_extension(&oid).map(|it| it.value.to_vec())),
+            key,
+            scope: extension(OID_X509_EXT_ISSUER_DISTRIBUTION_POINT).map(|it| it.value.to_vec()),
+            is_delta: extension(OID_X509_EXT_DELTA_CRL_INDICATOR).is_some(),
             number: list.crl_number().cloned(),
             revoked: revoked.map(|it| Serial::from_bytes(it.raw_serial())).collect(),
             on_hold: with_reason(ReasonCode::CertificateHold),
@@ -165,9 +170,15 @@ impl Lists {
     }
 }
 
-fn is_signed_by(list: &CertificateRevocationList<'_>, signer: &CertificateDer<'_>) -> bool {
-    let Some(signer) = certificate::parse(signer) else { return false };
+/// Returns the public key of `signer` if the list has its signature.
+fn verifying_key(
+    list: &CertificateRevocationList<'_>,
+    signer: &CertificateDer<'_>,
+) -> Option<Vec<u8>> {
+    let signer = certificate::parse(signer)?;
     let key = &signer.public_key().subject_public_key.data;
     let (text, signature) = (list.tbs_cert_list.as_ref(), &list.signature_value.data);
-    algorithms().all.iter().any(|it| it.verify_signature(key, text, signature).is_ok())
+    let is_signed =
+        algorithms().all.iter().any(|it| it.verify_signature(key, text, signature).is_ok());
+    is_signed.then(|| key.to_vec())
 }

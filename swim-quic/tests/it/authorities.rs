@@ -98,19 +98,22 @@ async fn later_delta_list_releases_only_a_hold() {
     let (root, namesake) = (Authority::new(), Authority::new());
     let ([own, key], [judge, judge_key]) = (root.issue("a", serial(6)), root.issue("b", |_| {}));
     let peer = read(text(&root), &[&own], &key).unwrap();
-    let list = |by: &Authority, number, reason| {
-        by.numbered_list(number, &[6], Some(reason)).pem().unwrap()
-    };
-    let (hold, release) = (list(&root, 255, CertificateHold), list(&root, 256, RemoveFromCrl));
+    let untrusted = Authority::named("ROOT", |_| {});
+    let list = |by: &Authority, number, reason| by.numbered_list(number, &[6], Some(reason));
+    let release = |by: &Authority| by.sign_as_delta(&list(by, 256, RemoveFromCrl));
+    let hold = list(&root, 255, CertificateHold);
     for (first, second, is_accepted) in [
-        (&hold, &release, true),
-        (&release, &hold, true),
-        (&list(&root, 257, CertificateHold), &release, false),
-        (&list(&root, 255, KeyCompromise), &release, false),
-        (&hold, &list(&namesake, 256, RemoveFromCrl), false),
+        (&hold, release(&root), true),
+        (&list(&root, 257, CertificateHold), release(&root), false),
+        (&list(&root, 255, KeyCompromise), release(&root), false),
+        (&hold, release(&namesake), false),
+        (&hold, release(&untrusted), false),
+        (&list(&untrusted, 255, CertificateHold), release(&untrusted), false),
+        (&hold, list(&root, 256, RemoveFromCrl).der().to_vec(), false),
     ] {
-        let trusted = [text(&root), text(&namesake), first, second].concat();
-        let judge = read(&trusted, &[&judge], &judge_key).unwrap();
+        let trusted = [text(&root), text(&namesake), first.pem().unwrap().as_str()].concat();
+        let [trusted, own, key] = [&trusted, &judge, &judge_key].map(String::as_bytes);
+        let judge = Identity::from_files(trusted, own, key, Some(&second[..])).unwrap();
         assert_eq!(accepts(judge, peer.clone()).await, is_accepted);
     }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationList,
     CertificateRevocationListParams, DnType, IsCa, Issuer, KeyIdMethod, KeyPair,
-    PKCS_ECDSA_P256_SHA256, RevokedCertParams, SanType, date_time_ymd,
+    PKCS_ECDSA_P256_SHA256, RevokedCertParams, SanType, SigningKey as _, date_time_ymd,
 };
 use swim_quic::Identity;
 
@@ -86,6 +86,23 @@ impl Authority {
             key_identifier_method: KeyIdMethod::Sha256,
         };
         params.signed_by(&self.issuer).expect("a list")
+    }
+
+    /// Returns a list as a delta list in DER. rcgen makes none, so the key ID becomes the indicator.
+    pub(crate) fn sign_as_delta(&self, list: &CertificateRevocationList) -> Vec<u8> {
+        let mut der = list.der().to_vec();
+        let at = der.windows(5).position(|it| it == [6, 3, 85, 29, 35]).expect("2.5.29.35");
+        // 2.5.29.27, with a positive integer.
+        (der[at + 4], der[at + 7], der[at + 9]) = (27, 2, 1);
+        let (_, list) = x509_parser::parse_x509_crl(&der).expect("a list");
+        let length = list.signature_value.data.len();
+        // ECDSA signatures vary in length.
+        loop {
+            let signature = self.issuer.key().sign(list.tbs_cert_list.as_ref()).expect("a key");
+            if signature.len() == length {
+                return [&der[..der.len() - length], &signature[..]].concat();
+            }
+        }
     }
 
     /// Issues a certificate after `change`, and returns it with its key as PEM text.
