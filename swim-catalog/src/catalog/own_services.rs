@@ -7,7 +7,7 @@ use swim_cluster::Stopped;
 use swim_cluster::internal::{DataDir, Right};
 use swim_cluster::kv::{KvError, Limits};
 use swim_transport::internal::boxed;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 use super::Catalog;
 use crate::error::CatalogError;
@@ -125,6 +125,13 @@ impl Catalog {
     pub async fn save(&self) -> Result<(), CatalogError> {
         let (dead_file, index) = (self.index().dead.file.clone(), self.subscribe());
         self.complete(|sources| async move {
+            let deadline = Instant::now() + DataDir::HANG;
+            // A save skips an unchanged file, unless its loss is known by then.
+            if let Some(file) = &dead_file {
+                let checked = timeout_at(deadline, file.check_directory()).await;
+                let checked = checked.map_err(|_| CatalogError::Storage(NO_RESPONSE.to_owned()))?;
+                checked.map_err(|error| CatalogError::Storage(error.to_string()))?;
+            }
             let reports = async {
                 sources.registry.save_reports().await.map(drop).map_err(|it| it.to_string())
             };
@@ -132,7 +139,7 @@ impl Catalog {
                 let Some(file) = dead_file else { return Ok(()) };
                 file.flush(|| dead_file::contents(&index.borrow())).await
             };
-            let others = timeout(DataDir::HANG, async { tokio::join!(reports, dead) });
+            let others = timeout_at(deadline, async { tokio::join!(reports, dead) });
             let (services, others) = tokio::join!(Arc::clone(&sources).save(), others);
             let others = others.map_or(Err(NO_RESPONSE.to_owned()), |(one, other)| one.and(other));
             services.and(others).map_err(CatalogError::Storage)

@@ -204,6 +204,19 @@ async fn moved_expired_or_torn_failure_revives_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn save_restores_deleted_services() {
+    let (directory, network) = (directory("save-deleted"), Network::new());
+    let transport = network.bind(crate::support::address(1)).unwrap();
+    let builder = swim_cluster::Node::builder().name("n1").data_dir(&directory);
+    let node = builder.transport(transport).spawn().await.unwrap();
+    let catalog = Catalog::start(&node, Some(&directory)).await;
+    catalog.register(worker("job")).await.unwrap();
+    fs::remove_file(directory.join("services.json")).unwrap();
+    catalog.save().await.unwrap();
+    assert!(fs::read_to_string(directory.join("services.json")).unwrap().contains("job"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn stopped_node_stores_no_further_reports() {
     let (directory, node) = (directory("stopped"), node(&Network::new(), 1, "n1").await);
     let catalog = Catalog::start(&node, Some(&directory)).await;

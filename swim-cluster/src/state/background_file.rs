@@ -135,16 +135,25 @@ impl BackgroundFile {
         }
     }
 
+    /// Looks for [losses](DataDir::losses) in the file's directory now, unless a file hangs.
+    ///
+    /// # Errors
+    /// The directory is lost, and cannot be locked again.
+    pub async fn check_directory(&self) -> io::Result<()> {
+        let directory = self.0.directory.clone();
+        if directory.lock_of(&self.0.path).is_none() || directory.longest_hang().is_some() {
+            return Ok(());
+        }
+        blocking::spawn(&Handle::current(), move || directory.check()).await?
+    }
+
     /// Writes the file now if it is outdated or lost, and waits for that.
     ///
     /// # Errors
     /// The write has failed.
     pub async fn flush(&self, contents: impl FnOnce() -> Contents) -> Result<(), String> {
-        let directory = self.0.directory.clone();
-        if directory.longest_hang().is_none() {
-            // A write reports the same error.
-            let _ = blocking::spawn(&Handle::current(), move || directory.check()).await;
-        }
+        // A write reports the same error.
+        let _ = self.check_directory().await;
         let (mut state, is_free) =
             (self.0.state.subscribe(), |it: &State| it.phase != Phase::Writing);
         drop(state.wait_for(is_free).await);

@@ -1,7 +1,7 @@
 //! The one handle that every access to the data directory passes, whichever part owns the file.
 //!
-//! It logs and counts failed writes and hangs. It has no queue and holds no lock during an access,
-//! so one file's trouble delays no other.
+//! It logs and counts failed writes and hangs. Accesses wait for each other only while one checks
+//! or renews the directory's lock, so a slow read or write delays no other file.
 //!
 //! A node writes only while it has the directory's lock. If that lock or a stored file is lost, the
 //! owner of each file [gets a signal](DataDir::losses), and writes it again from memory.
@@ -135,7 +135,7 @@ impl DataDir {
     }
 
     /// Returns `None` for a file elsewhere, because a program can give its catalog any directory.
-    fn lock_of(&self, path: &Path) -> Option<&Arc<DirectoryLock>> {
+    pub(super) fn lock_of(&self, path: &Path) -> Option<&Arc<DirectoryLock>> {
         self.0.lock.get().filter(|directory| directory.relative(path).is_some())
     }
 
@@ -146,7 +146,7 @@ impl DataDir {
         Ok(())
     }
 
-    fn note_loss(&self, directory: &DirectoryLock) {
+    pub(super) fn note_loss(&self, directory: &DirectoryLock) {
         // Under one lock, so that a concurrent check finds either the missing file or the signal.
         let mut files = lock(&self.0.files);
         files.by_path.values_mut().for_each(|file| file.is_stored = false);
