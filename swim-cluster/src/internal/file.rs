@@ -157,9 +157,14 @@ fn directory_sync(path: &Path) -> io::Result<impl Fn() -> io::Result<()>> {
 /// Creates a directory with its parents, and stores their names on disk. Without that, a power
 /// failure could take the directory with all its synced files.
 pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
+    create_directory_with(&mut fs::DirBuilder::new(), path)
+}
+
+/// Like [`create_directory`], with the permissions of `builder`.
+pub(crate) fn create_directory_with(builder: &mut fs::DirBuilder, path: &Path) -> io::Result<()> {
     let is_missing = |path: &&Path| path.file_name().is_some() && !path.exists();
     let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
-    fs::create_dir_all(path)?;
+    builder.recursive(true).create(path)?;
     missing.into_iter().try_for_each(|created| match sync_directory_of(created) {
         // A parent may allow its users to write, but not to read.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),

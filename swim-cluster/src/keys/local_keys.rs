@@ -150,7 +150,7 @@ impl UserFile for Keyholder {
     }
 
     fn restore(&self, path: &Path) -> io::Result<()> {
-        // During a change, the next check of the directory comes back.
+        // During a change, the next check of the directory tries again.
         let Ok(_guard) = self.change_lock.try_lock() else { return Ok(()) };
         let new = NewFile::write(path, self.seal.keyring().to_text().as_bytes(), Readers::Owner)?;
         // An editor may have moved the file away for a moment.

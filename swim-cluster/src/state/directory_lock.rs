@@ -4,14 +4,14 @@
 
 use std::fs::{self, File, Metadata, OpenOptions};
 #[cfg(unix)]
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt, chown};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::{fmt, io};
 
 use fs4::TryLockError;
 
-use crate::internal::file::create_directory;
+use crate::internal::file::create_directory_with;
 use crate::internal::lock;
 use crate::state::error::StateError;
 
@@ -28,7 +28,7 @@ pub(super) struct DirectoryLock {
     real_path: PathBuf,
     check_owner: OwnerCheck,
     tenure: Mutex<Tenure>,
-    /// The directory as it was last seen, for its permissions.
+    /// The directory as it was last seen, for its device, owner and permissions.
     last_seen: Mutex<Metadata>,
 }
 
@@ -81,7 +81,7 @@ impl DirectoryLock {
     /// Makes sure that the node may write. Returns true if that has needed a new lock.
     ///
     /// # Errors
-    /// The directory cannot be created, or another node has taken it.
+    /// The directory cannot be created on its device, or another node has taken it.
     pub(super) fn renew(&self) -> io::Result<bool> {
         let mut tenure = lock(&self.tenure);
         if let Tenure::Released { was_locked } = *tenure {
@@ -93,8 +93,13 @@ impl DirectoryLock {
             return Ok(false);
         }
         *tenure = Tenure::Lost;
-        if !self.path.try_exists()? {
-            self.create()?;
+        // The target of a symbolic link may have been deleted.
+        let has_dead_link = self.path.ancestors().any(|it| it.is_symlink() && !it.exists());
+        let path = if has_dead_link { &self.real_path } else { &self.path };
+        #[cfg(unix)]
+        self.check_device(path)?;
+        if !path.try_exists()? {
+            self.create(path)?;
         }
         let file = lock_file(&self.path).map_err(io::Error::other)?;
         (self.check_owner)().map_err(io::Error::other)?;
@@ -102,20 +107,29 @@ impl DirectoryLock {
         Ok(true)
     }
 
-    fn create(&self) -> io::Result<()> {
-        let created = match create_directory(&self.path) {
-            // The path has a symbolic link whose target was deleted.
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                create_directory(&self.real_path)
-            }
-            created => created,
-        };
-        let former = lock(&self.last_seen);
-        // Only root and the members of a group may choose it.
+    /// Keeps the files, and above all the keys, off the disk beneath an unmounted volume.
+    #[cfg(unix)]
+    fn check_device(&self, path: &Path) -> io::Result<()> {
+        let nearest = Path::new(".").join(path).ancestors().find_map(|it| fs::metadata(it).ok());
+        if nearest.is_some_and(|it| it.dev() == lock(&self.last_seen).dev()) {
+            return Ok(());
+        }
+        Err(io::Error::other("the volume of the data directory was unmounted or replaced"))
+    }
+
+    fn create(&self, path: &Path) -> io::Result<()> {
+        let mut builder = fs::DirBuilder::new();
+        // A deleted parent may have been all that kept other users away.
         #[cfg(unix)]
-        let _ = std::os::unix::fs::chown(&self.path, None, Some(former.gid()));
+        builder.mode(0o700);
+        let created = create_directory_with(&mut builder, path);
+        let former = lock(&self.last_seen);
+        // Only root may choose the owner. The members of a group may still choose that group.
+        #[cfg(unix)]
+        let _ = chown(path, Some(former.uid()), Some(former.gid()))
+            .or_else(|_| chown(path, None, Some(former.gid())));
         // Also after a failed sync, because the next attempt finds the directory.
-        created.and(fs::set_permissions(&self.path, former.permissions()))
+        created.and(fs::set_permissions(path, former.permissions()))
     }
 
     /// Unlocks the directory for good.
@@ -158,4 +172,26 @@ pub(super) fn is_at_path(file: &File, path: &Path) -> io::Result<bool> {
     #[cfg(not(unix))]
     let is_same = open.file_type() == found.file_type();
     Ok(is_same)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::os::fd::OwnedFd;
+    use std::os::unix::net::UnixDatagram;
+
+    use super::*;
+
+    #[test]
+    fn lock_is_not_renewed_on_another_device() {
+        let path = std::env::temp_dir().join(format!("swim-device-{}", std::process::id()));
+        fs::create_dir_all(&path).unwrap();
+        let file = lock_file(&path).unwrap();
+        let directory = DirectoryLock::new(&path, file, Box::new(|| Ok(()))).unwrap();
+        // A socket is on another device, and needs no mount.
+        let volume = File::from(OwnedFd::from(UnixDatagram::unbound().unwrap()));
+        *lock(&directory.last_seen) = volume.metadata().unwrap();
+        fs::remove_dir_all(&path).unwrap();
+        assert!(directory.renew().unwrap_err().to_string().contains("unmounted"));
+        assert!(!path.exists());
+    }
 }

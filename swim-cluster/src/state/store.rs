@@ -143,8 +143,17 @@ impl Store {
     pub(super) fn restore(&mut self, data_dir: &DataDir) -> io::Result<()> {
         // Stays true after an error.
         let was_broken = std::mem::replace(&mut self.broken, true);
+        let losses = data_dir.losses();
         data_dir.check()?;
-        self.broken = was_broken || !is_at_path(&self.file, &self.directory.join(FILE))?;
+        // After a failed write, the file differs through no change of others.
+        if !was_broken {
+            self.broken = !is_at_path(&self.file, &self.directory.join(FILE))?
+                || self.file.metadata()?.len() != self.length;
+            // A backup has probably replaced the other files too.
+            if self.broken && !losses.borrow().has_changed() {
+                data_dir.note_loss(&self.lock);
+            }
+        }
         Ok(())
     }
 

@@ -216,6 +216,39 @@ fn restored_backup_is_locked_and_overwritten() {
     assert!(matches!(second, StateError::InUse { .. }), "{second}");
 }
 
+#[cfg(unix)]
+#[test]
+fn backup_over_the_state_outdates_all_files() {
+    let directory = Directory::new("copied-backup");
+    let (mut store, data_dir) = (directory.open(1), DataDir::default());
+    data_dir.set_lock(Arc::clone(&store.lock));
+    for (clock, is_new_file) in [(7, false), (8, true)] {
+        let (backup, losses) = (fs::read(directory.file()).unwrap(), data_dir.losses());
+        store.write(vec![Record::Clock(clock)]).unwrap();
+        store.restore(&data_dir).unwrap();
+        assert!(!losses.has_changed().unwrap());
+        if is_new_file {
+            fs::remove_file(directory.file()).unwrap();
+        }
+        fs::write(directory.file(), backup).unwrap();
+        store.restore(&data_dir).unwrap();
+        assert!(losses.has_changed().unwrap());
+        store.write(Vec::new()).unwrap();
+        assert_eq!(read(&directory.file()).unwrap().0.clock, clock);
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn deleted_parent_comes_back_private() {
+    let parent = Directory::new("deleted-parent");
+    let store = open(&parent.0.join("data"), OWNER, 1).unwrap();
+    fs::remove_dir_all(&parent.0).unwrap();
+    assert!(store.lock.renew().unwrap());
+    let mode = std::os::unix::fs::MetadataExt::mode(&fs::metadata(&parent.0).unwrap());
+    assert_eq!(mode & 0o777, 0o700);
+}
+
 #[test]
 fn default_name_yields_to_the_stored_name() {
     let directory = Directory::new("default-name");
