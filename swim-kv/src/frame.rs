@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! 0 Check     hash (8) ‖ [the part of its lower half that settled copies make]
-//! 1 Buckets   hash (4) of each bucket; none asks for all heads
+//! 1 Buckets   hash (4) of each bucket; none asks for the first page of all heads
 //! 2 Heads     flags (1) ‖ length ‖ one byte for each bucket, 1 if its heads are wanted ‖ items
 //! 3 Fetch     flags (1) ‖ for each member: name ‖ history (8) ‖ version
 //! 4 Items     items

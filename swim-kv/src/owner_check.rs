@@ -10,11 +10,11 @@ use swim_node::extension::{Context, Need};
 use swim_node::swim_core::{MemberId, MemberState};
 
 use crate::fetch::Fetcher;
-use crate::frame::{Frame, Request, Scope};
+use crate::frame::{Frame, Page, Request, Scope};
 use crate::send::{send, send_reliably};
 use crate::store::Store;
 
-/// Most members that are asked. Each answer has all heads of its sender, and so covers others too.
+/// Most members that are asked. Each answer is a page of heads, and so covers others too.
 const MAX_OWNERS: usize = 16;
 /// Pause between two questions to one member.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -56,9 +56,13 @@ impl OwnerCheck {
         self.asked.values().any(Option::is_some)
     }
 
-    /// Notes that a member has sent all its heads.
-    pub(crate) fn handle_answer(&mut self, from: &MemberId) {
-        if let Some(next_question) = self.asked.get_mut(from) {
+    /// Handles a page of heads. Only the page that covers its sender's name is the answer.
+    pub(crate) fn handle_page(&mut self, cx: &mut Context<'_>, from: &MemberId, page: Page<'_>) {
+        let Some(next_question @ Some(_)) = self.asked.get_mut(from) else { return };
+        if let Some(last) = page.last.filter(|last| *last < from.as_str()) {
+            send(cx, from, &Frame::NextPage(last).encode());
+            *next_question = Some(cx.now() + PAUSE);
+        } else if page.after < from.as_str() {
             *next_question = None;
         }
     }

@@ -46,7 +46,7 @@ impl Replicator {
                 self.handle_items(cx, from, origin, &heads.items);
                 if heads.is_all {
                     self.first_fetch.handle_answer(cx, from, &heads);
-                    self.owner_check.handle_answer(from);
+                    self.owner_check.handle_page(cx, from, heads.page);
                 }
             }
             Some(Frame::Fetch { need, requests }) => {
