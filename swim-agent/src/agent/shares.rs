@@ -22,7 +22,7 @@ pub(super) const BLOCKING_THREADS: usize = 16;
 #[cfg(feature = "catalog")]
 pub(super) const CATALOG_DISK_THREADS: usize = 8;
 
-/// The sockets and streams of the protocol, up to [`MIN_LIMIT`].
+/// The sockets and streams of the protocol, if the limit of open files is at most [`MIN_LIMIT`].
 const MIN_GOSSIP: usize = 345;
 /// With this share, each kind of stream has its full limit, also with certificates.
 const MAX_GOSSIP: usize = 800;

@@ -56,7 +56,8 @@ impl KeyWait {
         let lasted = now - *self.began.get_or_insert(now);
         let is_fetching = !has_fetched && lasted < MAX_FETCH_TIME;
         if !is_fetching && self.next_search.is_none_or(|due| due <= now) {
-            self.is_over = lasted >= self.search_time || !keys.search();
+            let may_lack_keys = lasted < self.search_time && keys.ask_for_missing();
+            self.is_over = !may_lack_keys;
             self.next_search = Some(now + SEARCH_PAUSE);
         }
         if let Some(due) = self.next_search.filter(|_| !self.is_over && !is_fetching) {
@@ -66,9 +67,10 @@ impl KeyWait {
 }
 
 impl Keys<'_, '_> {
-    /// Returns true if a live member may have keys, although no peer has sent any. That happens
-    /// when several members restart: peers lose their copies, and owners their keys.
-    fn search(&mut self) -> bool {
+    /// Sends questions to the live members of which no peer has sent keys, once they have had the
+    /// time to publish. Returns true while such a member may have keys. That happens when several
+    /// members restart: peers lose their copies, and owners their keys.
+    fn ask_for_missing(&mut self) -> bool {
         let members = self.cx.members();
         let own = members.views().local();
         let others = || members.views().live().filter(|it| it.name() != own.name());

@@ -67,7 +67,7 @@ impl Tracker {
         }
     }
 
-    /// Follows the node after an input. It has no timer, because each protocol period is an input.
+    /// Follows the node after an input. Each protocol period is one, and a wait for keys adds more.
     #[inline]
     pub(super) fn follow(&mut self, core: &mut NodeCore, now: fn() -> Instant) {
         let is_done = self.progress.knowledge == Knowledge::Complete && self.progress.is_settled;
