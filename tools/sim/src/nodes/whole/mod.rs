@@ -108,10 +108,9 @@ impl WholeNode {
         Self::with_origin(config, boot, Instant::now())
     }
 
-    fn with_origin(mut config: Config, boot: u32, origin: Instant) -> Self {
-        config.monotonic_clock = Some(|| HOST_CLOCK.get());
+    fn with_origin(config: Config, boot: u32, origin: Instant) -> Self {
         let me = member_at(config.address);
-        let core = NodeCore::new(config, origin).expect("valid options");
+        let core = new_core(config, origin);
         let (outbound, inbound) = (OpenStreams::new(boot), core.stream_queue());
         Self {
             core,
@@ -172,7 +171,7 @@ impl WholeNode {
         let Some((options, equipment, seed)) = self.settings.take() else { return };
         let mut config = config(self.me, options, equipment, seed, self.connections.as_ref());
         config.started += now.since(Time::ZERO);
-        self.core = NodeCore::new(config, self.origin).expect("valid options");
+        self.core = new_core(config, self.origin);
         self.inbound = self.core.stream_queue();
     }
 
@@ -248,6 +247,12 @@ impl WholeNode {
     fn member(&self, member: MemberIdx) -> Option<&Member> {
         self.core.protocol().member_named(&name(member))
     }
+}
+
+/// Creates a member whose lead ends when it stands still.
+fn new_core(mut config: Config, origin: Instant) -> NodeCore {
+    config.monotonic_clock = Some(|| HOST_CLOCK.get());
+    NodeCore::new(config, origin).expect("valid options")
 }
 
 /// Returns the settings of a node that starts with the simulation.
