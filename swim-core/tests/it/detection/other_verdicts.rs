@@ -25,6 +25,8 @@ fn reconnect(lone: &mut Lone) {
 /// Returns a node that has suspected member 1 for 18 s, and was cut off for the first 13 of them.
 fn back_from_outage() -> Lone {
     let mut lone = node();
+    // Without reports of its connections, a node needs a stream for each ping, and runs out of them.
+    lone.connection(1, Connection::Accepted);
     cut_off(&mut lone);
     accusation(1, &[2, 3, 4, 5]).into_iter().for_each(|message| lone.receive(2, message));
     lone.run(13.0);

@@ -131,19 +131,23 @@ fn relays_get_one_stream_ping_per_probe() {
 
 /// Returns the local health score after a failed probe where only streams pass. This many of the
 /// three relays answered their pings by stream.
-fn health_after(answers: usize) -> u8 {
+fn health_after(answers: usize, do_others_answer: bool) -> u8 {
     let mut lone = by_streams(8, Mechanisms::all());
     lone.silence(5);
     lone.run_until(|lone| lone.requests_for(5).len() == 3);
     let relays: Vec<_> = lone.requests_for(5).into_iter().map(|(_, relay)| relay).collect();
     relays[answers..].iter().for_each(|&relay| lone.silence(relay));
+    if !do_others_answer {
+        (1..=8).filter(|it| !relays.contains(it)).for_each(|other| lone.silence(other));
+    }
     lone.run_until(|lone| lone.state(5) == Some(MemberState::Suspect));
     lone.protocol.local_health()
 }
 
 #[test]
-fn relay_answer_by_stream_improves_local_health() {
-    assert_eq!([3, 2, 1, 0].map(health_after), [0, 0, 0, 3]);
+fn any_answer_by_stream_improves_local_health() {
+    assert_eq!([3, 2, 1, 0].map(|answers| health_after(answers, false)), [0, 0, 0, 3]);
+    assert_eq!(health_after(0, true), 0);
 }
 
 #[test]
