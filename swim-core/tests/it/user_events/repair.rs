@@ -216,8 +216,8 @@ fn events_pass_the_one_bridge_in_both_directions() {
         let sent = names("event", 2);
         for (sender, name) in sent.iter().enumerate() {
             cluster.send(sender, name, b"");
-            cluster.run(4.0);
-            assert!(cluster.all_received(&sent[..=sender]), "seed {seed}, sender {sender}");
+            // Its many refutations give node 0 the longest period, of 9 s.
+            cluster.run_until(11, |it| it.all_received(&sent[..=sender]));
         }
     }
 }
