@@ -217,7 +217,8 @@ fn events_pass_the_one_bridge_in_both_directions() {
         for (sender, name) in sent.iter().enumerate() {
             cluster.send(sender, name, b"");
             // Its many refutations give node 0 the longest period, of 9 s.
-            cluster.run_until(11, |it| it.all_received(&sent[..=sender]));
+            let took = cluster.run_until(60, |it| it.all_received(&sent[..=sender]));
+            assert!(took < 11.0, "seed {seed}, sender {sender}: {took} s");
         }
     }
 }
