@@ -296,7 +296,7 @@ impl Joiner {
             Some(why) => self.note_failure(from, &why, FailureKind::Rejected, env.now),
             None => {
                 if !has_live_member(&env.protocol, &from) {
-                    self.seeds.remember_answer(from);
+                    self.seeds.remember_answer(from, env.now);
                 }
                 self.calls.handle_answer(from)
             }

@@ -409,9 +409,13 @@ impl SeedJoin {
 
     /// Remembers an address that answered although no member has it. Drops the oldest one if there
     /// are too many.
-    pub(super) fn remember_answer(&mut self, from: SocketAddr) {
-        if !self.targets.contains(&from) || self.answered.contains(&from) {
+    pub(super) fn remember_answer(&mut self, from: SocketAddr, now: Instant) {
+        if !self.targets.contains(&from) {
             return;
+        }
+        if self.answered.contains(&from) {
+            // With round robin, members that ask in a fixed order always get the same backends.
+            return self.lookups.advance_at_random(&mut self.random, now);
         }
         if self.answered.len() == MAX_ANSWERED {
             self.answered.pop_front();

@@ -81,6 +81,11 @@ impl LookupSchedule {
         }
     }
 
+    /// Shortens the wait for the next lookup by up to a quarter.
+    pub(super) fn advance_at_random(&mut self, random: &mut Random, now: Instant) {
+        self.next = self.next.map(|at| at - random.part_of((at - now) / 4));
+    }
+
     pub(super) fn handle_failed_attempt(&mut self, now: Instant) {
         if !self.is_resolving && self.next.is_none() {
             self.next = Some(self.earliest.max(now));

@@ -368,7 +368,7 @@ fn joined_node_asks_only_unknown_seeds() {
     let now = Instant::now();
     let mut join = seed_join(now);
     assert!(join.handle_lookup(found(&[2]), true, true, nobody, now));
-    join.remember_answer(addr(2));
+    join.remember_answer(addr(2), now);
     join.live_members = 1_000_000;
     join.follow_attempts(None, false, now);
     assert!(join.start_attempt().is_empty());
@@ -396,7 +396,7 @@ fn eight_members_ask_a_load_balancer_again() {
     for (members, expected) in [(4, 1_000..=1_000), (80, 70..=130)] {
         let mut join = seed_join(now);
         join.handle_lookup(found(&[2]), true, true, nobody, now);
-        join.remember_answer(addr(2));
+        join.remember_answer(addr(2), now);
         join.live_members = members;
         let asks = |_: &u32| {
             join.follow_attempts(None, false, now);
@@ -404,6 +404,21 @@ fn eight_members_ask_a_load_balancer_again() {
         };
         let asked = (0..1_000).filter(asks).count();
         assert!(expected.contains(&asked), "{asked} of {members}");
+    }
+}
+
+#[test]
+fn load_balancer_is_asked_at_changing_intervals() {
+    let mut now = Instant::now();
+    let mut join = seed_join(now);
+    let mut pauses = std::collections::BTreeSet::new();
+    for round in 0..5 {
+        assert!(join.handle_lookup(found(&[2]), true, round == 0, nobody, now));
+        join.follow_attempts(None, false, now);
+        join.remember_answer(addr(2), now);
+        let next = next_lookup(&mut join);
+        assert!(pauses.insert(next - now) && next <= now + LOOKUP_AFTER_JOIN, "{pauses:?}");
+        now = next;
     }
 }
 
@@ -417,7 +432,7 @@ fn newest_answering_address_is_remembered() {
     let lookup = |addresses| vec![Lookup::new("seeds:7946", Ok(addresses))];
     assert!(join.handle_lookup(lookup(addresses.clone()), true, true, nobody, now));
     for address in addresses {
-        join.remember_answer(address);
+        join.remember_answer(address, now);
     }
     join.live_members = 1_000_000;
     join.follow_attempts(None, false, now);
