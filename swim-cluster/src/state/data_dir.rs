@@ -98,7 +98,8 @@ impl DataDir {
         result
     }
 
-    /// Like [`access`](Self::access), and reports a failure too.
+    /// Like [`access`](Self::access), and reports a failure too. After a success, the file must
+    /// exist.
     ///
     /// # Errors
     /// Returns the error of `write`. It is not called if the directory cannot be locked.
@@ -113,6 +114,10 @@ impl DataDir {
             }
             write()
         });
+        if result.is_ok() && self.lock_of(path).is_some() {
+            // The file may be deleted already, which the next check must notice.
+            self.change(path, |file| file.is_stored = true);
+        }
         match &result {
             Ok(_) => self.note_success(path),
             Err(error) => self.note_failure(path, error),

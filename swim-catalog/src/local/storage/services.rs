@@ -271,8 +271,10 @@ impl Files {
             let entry = main.take(&id, MAX_DEPTH).map(|json| Entry::from_json(&id, json));
             services.extend(entry.map(|entry| (id, Arc::new(entry))));
         }
-        let keep =
-            |it: &Document<'_>, path| self.directory.write(path, || it.keep_if_damaged(path));
+        let keep = |it: &Document<'_>, path| match &it.damage {
+            Some(why) => self.directory.write(path, || document::keep_damaged(path, why)).map(Some),
+            None => Ok(None),
+        };
         let damage = [keep(&main, &self.main)?, keep(&extended, &self.extended)?];
         let reasons = extended.rest.get(REASONS).map(Vec::<(String, String)>::deserialize);
         let mut reasons = BTreeMap::from_iter(reasons.and_then(Result::ok).unwrap_or_default());

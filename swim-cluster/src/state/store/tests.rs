@@ -238,6 +238,17 @@ fn backup_over_the_state_outdates_all_files() {
     }
 }
 
+#[test]
+fn file_deleted_during_its_write_is_lost() {
+    let directory = Directory::new("deleted-at-once");
+    let (store, data_dir) = (directory.open(1), DataDir::default());
+    data_dir.set_lock(Arc::clone(&store.lock));
+    let (path, losses) = (directory.file().with_file_name("other"), data_dir.losses());
+    data_dir.write(&path, || fs::write(&path, "").and_then(|()| fs::remove_file(&path))).unwrap();
+    data_dir.check().unwrap();
+    assert!(losses.has_changed().unwrap());
+}
+
 #[cfg(unix)]
 #[test]
 fn deleted_parent_comes_back_private() {
