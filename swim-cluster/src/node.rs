@@ -29,6 +29,7 @@ use crate::events::EventStream;
 use crate::handler_call;
 use crate::internal::lock;
 use crate::shared::NodeContext;
+use crate::stop_cause::StopCause;
 use crate::tasks::run_on;
 
 /// A running node. Clones are handles to the same node; cloning is cheap.
@@ -350,6 +351,13 @@ impl Node {
     pub async fn stopped(&self) {
         let mut members = self.outputs.members.clone();
         while members.changed().await.is_ok() {}
+    }
+
+    /// Returns why the node has stopped, or `None` while it runs. The cause is known a moment before
+    /// [`stopped`](Self::stopped) returns, and never changes.
+    pub fn stop_cause(&self) -> Option<StopCause> {
+        let is_task_gone = self.outputs.members.has_changed().is_err();
+        self.context.stop_cause.get().copied().or(is_task_gone.then_some(StopCause::RuntimeEnded))
     }
 
     /// Calls a function with the [extension](NodeBuilder::extension) of type `E`, in the node's

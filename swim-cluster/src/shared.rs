@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use swim_node::stored::{Standing, Stored};
 use tokio::time::Instant;
@@ -14,6 +14,7 @@ use crate::internal::run::Run;
 use crate::keys::Keyholder;
 use crate::queries::Patterns;
 use crate::state::data_dir::DataDir;
+use crate::stop_cause::StopCause;
 
 /// Settings and resources of a running node.
 #[derive(Debug)]
@@ -34,6 +35,8 @@ pub(crate) struct NodeContext {
     /// Whether the settings allow watches.
     pub(crate) crash_evidence: bool,
     pub(crate) started_at: Instant,
+    /// Set when the driver handles no more input.
+    pub(crate) stop_cause: OnceLock<StopCause>,
     pub(crate) runtime: tokio::runtime::Handle,
     /// Whether that runtime serves only the node.
     pub(crate) has_own_thread: bool,

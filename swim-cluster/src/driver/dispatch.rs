@@ -11,6 +11,7 @@ use crate::diagnostics::info::Info;
 use crate::discovery::{SHORTAGE_PAUSE, host};
 use crate::internal::lock;
 use crate::state::StateWriter;
+use crate::stop_cause::StopCause;
 
 impl Driver {
     /// Passes one input to the core, and its outputs on.
@@ -30,7 +31,7 @@ impl Driver {
                 if !self.callers.leaving.is_empty() {
                     self.core.leave_at_once(now);
                 }
-                self.is_over = true;
+                self.stop(StopCause::Aborted);
             }
             Wake::Timeout => {
                 self.callers.cancel_abandoned_joins(&mut self.core, now);
@@ -161,7 +162,7 @@ impl Driver {
                 callers.leaving.push(reply);
                 core.leave(now);
             }
-            Command::Shutdown => self.is_over = true,
+            Command::Shutdown => self.stop(StopCause::Aborted),
         }
     }
 }

@@ -40,7 +40,7 @@ impl Driver {
         self.pass_on_outputs();
         let mut datagram = BytesMut::new();
         let mut sleep = std::pin::pin!(sleep(IDLE_SLEEP));
-        while !self.is_over && self.next_run.is_none() {
+        while !self.is_over() && self.next_run.is_none() {
             let timeout = self
                 .core
                 .next_timeout()
@@ -88,7 +88,7 @@ impl Driver {
                 self.handle(Wake::Input(input), datagram);
                 was_idle = false;
             }
-            let is_done = pauses_left == 0 || datagrams_left == 0 || self.is_over;
+            let is_done = pauses_left == 0 || datagrams_left == 0 || self.is_over();
             if is_done || Instant::now() >= woken + MAX_DELAY {
                 return;
             }
@@ -106,7 +106,7 @@ impl Driver {
         datagram: &mut BytesMut,
     ) -> usize {
         for handled in 0..most {
-            if self.is_over {
+            if self.is_over() {
                 return handled;
             }
             let Some(received) = sources.receiver.try_next(datagram).await else { return handled };

@@ -8,6 +8,7 @@ use tracing::Instrument as _;
 use super::input::Input;
 use super::{Driver, now};
 use crate::events::EventItem;
+use crate::stop_cause::StopCause;
 
 impl Driver {
     /// Sends the packets of the core and publishes its events. Callers get their replies last, so
@@ -59,7 +60,8 @@ impl Driver {
                 }
             }
             Event::Leaving => self.announcement = None,
-            Event::Stopped => self.is_over = true,
+            Event::Stopped if core.has_stopped_for_restart() => self.stop(StopCause::Restart),
+            Event::Stopped => self.stop(StopCause::Left),
             _ => {}
         }
     }
