@@ -179,6 +179,12 @@ impl Monitor {
         });
     }
 
+    /// Returns a critical copy that does not run. It keeps the last report for the next start.
+    pub(crate) fn stopped(&self, why: &str) -> Arc<Self> {
+        let verdict = Verdict { status: Status::Critical, output: why.into(), streak: 0 };
+        Self::with_health(&self.check, Health { verdict, ..lock(&self.health).clone() })
+    }
+
     pub(crate) fn status(&self) -> Status {
         lock(&self.health).verdict.status
     }
@@ -225,9 +231,11 @@ impl Monitor {
     }
 
     /// Counts a report to a TTL check, and returns it with the status after the thresholds.
-    pub(crate) fn report(&self, status: Status, output: &str) -> Report {
+    pub(crate) fn report(&self, status: Status, output: &str) -> Option<Report> {
+        // The report to a stopped check would never expire.
+        self.running.get()?;
         self.record(status, output);
-        lock(&self.health).renew_report(self.check.ttl).clone()
+        Some(lock(&self.health).renew_report(self.check.ttl).clone())
     }
 
     /// Counts a result. For a TTL check, the time begins anew.

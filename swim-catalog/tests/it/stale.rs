@@ -1,11 +1,11 @@
-//! Answers about a member whose latest services do not arrive. Virtual time.
+//! Answers about a member whose latest services do not arrive, and after a stop. Virtual time.
 
 use axum::body::Body;
 use axum::http::Request;
 use hickory_proto::op::{Edns, Message, Query};
 use hickory_proto::rr::{Name, RecordType};
 use swim_catalog::dns::{Carrier, Responder};
-use swim_catalog::{Catalog, Service, consul};
+use swim_catalog::{Catalog, Service, Status, consul};
 use swim_cluster::Node;
 use swim_cluster::swim_transport::{Direction, Faulty, Network, Protocol};
 use tokio::time::sleep;
@@ -58,4 +58,39 @@ async fn only_answers_about_the_member_are_stale() {
 
     faults.clear();
     until(|| !is_stale_in_dns(asked, "db")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn answers_are_stale_after_an_abort() {
+    let (nodes, catalogs) = cluster(&Network::new(), 2).await;
+    let asked = &catalogs[0];
+    let path = format!("service/web?index={}", ask_consul(asked, "service/web").await.1);
+    let waiting = tokio::time::timeout(10 * SECOND, ask_consul(asked, &path));
+    let (woken, ()) = tokio::join!(waiting, nodes[0].abort());
+    assert!(woken.unwrap().0 && asked.summary().stale && is_stale_in_dns(asked, "web"));
+    assert_eq!(healthy(asked), ["n1", "n2"]);
+    assert!(asked.register(Service::new("db", 5432)).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn checks_end_after_an_abort() {
+    let (nodes, catalogs) = cluster(&Network::new(), 1).await;
+    nodes[0].abort().await;
+    // A running check would note that its TTL is over.
+    sleep(7_200 * SECOND).await;
+    catalogs[0].report("web", Ok(String::new())).unwrap();
+    let check = catalogs[0].checks("web").remove(0);
+    assert_eq!((check.status, &*check.output), (Status::Critical, "the node was aborted"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn orderly_stop_changes_no_answer() {
+    let (nodes, catalogs) = cluster(&Network::new(), 3).await;
+    nodes[0].leave().await.unwrap();
+    nodes[1].stop_for_restart().await.unwrap();
+    sleep(SECOND).await;
+    for catalog in &catalogs[..2] {
+        assert!(!catalog.summary().stale && !is_stale_in_dns(catalog, "web"));
+        assert_eq!(catalog.checks("web")[0].status, Status::Passing);
+    }
 }
