@@ -2,7 +2,8 @@
 //!
 //! A send blocks its thread while the receiver is borrowed, and Tokio cannot say whether it is. So
 //! each receiver has its own channel, and the sends happen on threads that have no other work. One
-//! short-lived thread serves all receivers of a change. Further ones start only if it is stuck.
+//! thread serves all receivers, and waits for the next change. Further ones start only if it is
+//! stuck.
 //!
 //! Tokio's blocking pool does not suit the sends: a borrow would stop paused time, delay the end of
 //! the runtime, and take a thread that the data directory needs.
@@ -22,6 +23,8 @@ use crate::shared::NodeContext;
 
 /// Time after which the sending threads count as stuck, and the pause if no thread starts.
 const SEND_TIMEOUT: Duration = Duration::from_millis(100);
+/// Time without a change after which the sending thread ends.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The receivers of one node.
 pub(crate) struct Watchers {
@@ -145,31 +148,26 @@ impl Queue {
         lock(&self.0).pop()
     }
 
-    /// Starts a thread that empties the queue and then drops `token`. Returns false if the system
-    /// starts none.
-    fn start_thread(&self, token: impl Send + 'static) -> bool {
-        let queue = self.clone();
-        let send = move || {
-            while let Some(watcher) = queue.pop() {
-                watcher.catch_up();
-            }
-            drop(token);
-        };
-        thread::Builder::new().name("swim-watch".to_owned()).spawn(send).is_ok()
+    /// Lets the idle thread or a new one empty the queue, and then drop `token`. Returns that thread,
+    /// or `None` if the system starts none.
+    fn hand_over(&self, idle: Option<SendingThread>, token: &Token) -> Option<SendingThread> {
+        let takes =
+            |thread: &SendingThread| thread.0.send((self.clone(), Arc::clone(token))).is_ok();
+        idle.filter(takes).or_else(|| SendingThread::start().filter(takes))
     }
 
     /// Returns when a thread has taken each watcher. Doubles the threads while they are stuck.
-    async fn serve(self, may_be_paused: bool) {
+    async fn serve(self, idle: &mut Option<SendingThread>, may_be_paused: bool) {
         let mut threads = 1_usize;
         while self.len() > 0 {
             let ((done, ended), (hold, released)) =
                 (oneshot::channel::<()>(), mpsc::channel::<()>());
-            let token = Arc::new((done, hold));
-            let started =
-                (0..threads.min(self.len())).take_while(|_| self.start_thread(Arc::clone(&token)));
-            let started = started.count();
+            let token: Token = Arc::new((done, hold));
+            let wanted = 0..threads.min(self.len());
+            let mut busy =
+                Vec::from_iter(wanted.map_while(|_| self.hand_over(idle.take(), &token)));
             drop(token);
-            if started == 0 {
+            if busy.is_empty() {
                 sleep(SEND_TIMEOUT).await;
                 continue;
             }
@@ -178,9 +176,32 @@ impl Queue {
                 let wait = move || released.recv_timeout(SEND_TIMEOUT);
                 drop(blocking::try_spawn(&Handle::current(), wait));
             }
-            let _ = timeout(SEND_TIMEOUT, ended).await;
-            threads = 2 * started;
+            threads = 2 * busy.len();
+            if timeout(SEND_TIMEOUT, ended).await.is_ok() {
+                *idle = busy.pop();
+            }
         }
+    }
+}
+
+/// Shows by its drop that all threads are done with a queue.
+type Token = Arc<dyn Send + Sync>;
+
+/// A thread that empties queues. When this is dropped, it ends after its last one.
+struct SendingThread(mpsc::Sender<(Queue, Token)>);
+
+impl SendingThread {
+    fn start() -> Option<Self> {
+        let (sender, queues) = mpsc::channel::<(Queue, Token)>();
+        let send = move || {
+            while let Ok((queue, _token)) = queues.recv_timeout(IDLE_TIMEOUT) {
+                while let Some(watcher) = queue.pop() {
+                    watcher.catch_up();
+                }
+            }
+        };
+        thread::Builder::new().name("swim-watch".to_owned()).spawn(send).ok()?;
+        Some(Self(sender))
     }
 }
 
@@ -189,9 +210,9 @@ struct Forwarder(Arc<Watchers>);
 
 impl Forwarder {
     async fn run(self, may_be_paused: bool) {
-        let mut source = self.0.source.clone();
+        let (mut source, mut idle) = (self.0.source.clone(), None);
         while source.changed().await.is_ok() {
-            Queue::new(self.0.claim_outdated()).serve(may_be_paused).await;
+            Queue::new(self.0.claim_outdated()).serve(&mut idle, may_be_paused).await;
         }
     }
 }
@@ -202,7 +223,7 @@ impl Drop for Forwarder {
         let mut watchers = lock(&self.0.all).take().unwrap_or_default();
         watchers.retain(|watcher| watcher.claim());
         if !watchers.is_empty() {
-            Queue::new(watchers).start_thread(());
+            Queue::new(watchers).hand_over(None, &(Arc::new(()) as Token));
         }
         self.0.ended.notify_one();
     }

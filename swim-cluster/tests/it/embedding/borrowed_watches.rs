@@ -1,5 +1,9 @@
 //! Receivers of `Node::watch` whose node has no seed, and so updates them from other threads.
 
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Wake, Waker};
+use std::thread::ThreadId;
 use std::time::Duration;
 
 use swim_cluster::{MemberState, Members, Node};
@@ -60,4 +64,30 @@ fn last_snapshot_arrives_after_the_runtime_ends() {
     });
     runtime().block_on(async { while watch.changed().await.is_ok() {} });
     assert!(has_left(&watch.borrow()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_changes_start_few_threads() {
+    /// Notes the threads that wake it.
+    #[derive(Default)]
+    struct Senders(Mutex<HashSet<ThreadId>>);
+
+    impl Wake for Senders {
+        fn wake(self: Arc<Self>) {
+            self.0.lock().unwrap().insert(std::thread::current().id());
+        }
+    }
+
+    let (node, senders) = (unseeded().await, Arc::new(Senders::default()));
+    let (mut watch, waker) = (node.watch(), Waker::from(Arc::clone(&senders)));
+    for round in 0..200 {
+        watch.mark_unchanged();
+        let mut changed = std::pin::pin!(watch.changed());
+        let _ = changed.as_mut().poll(&mut Context::from_waker(&waker));
+        node.update_metadata("round", round.to_string()).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    // On a busy machine, a thread can count as stuck.
+    let threads = senders.0.lock().unwrap().len();
+    assert!((1..50).contains(&threads), "{threads} threads");
 }
