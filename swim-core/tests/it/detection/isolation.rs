@@ -3,8 +3,11 @@
 
 use std::time::Duration;
 
-use crate::support::Cluster;
-use swim_core::{EventKind, Mechanisms, MemberState, Options};
+use crate::support::lone::alive;
+use crate::support::{Cluster, addr, id};
+use swim_core::{
+    EventKind, GossipConfig, GossipMessage, GossipProtocol, Mechanisms, MemberState, Options,
+};
 
 /// Returns the number of deaths that a node has declared.
 fn deaths_declared_by(cluster: &Cluster, node: usize) -> usize {
@@ -54,6 +57,69 @@ fn node_that_only_receives_declares_no_deaths() {
     for (n, seed) in [4, 5, 10].into_iter().flat_map(|n| (0..4).map(move |seed| (n, seed))) {
         cut_off(seed, n, false);
     }
+}
+
+#[test]
+fn last_survivor_stays_isolated() {
+    for n in [2, 3, 4, 10] {
+        let mut cluster = Cluster::converged(1, n, Options::lan());
+        cluster.run_until(20, |cluster| cluster.node(0).is_isolated());
+        assert!(!cluster.node(0).is_isolated(), "{n} nodes");
+        (1..n).for_each(|node| cluster.crash(node));
+        cluster.run(10.0);
+        assert!(cluster.node(0).is_isolated(), "{n} nodes");
+        cluster.run_until(600, |cluster| !cluster.node(0).is_isolated());
+        assert!(cluster.node(0).is_isolated(), "{n} nodes");
+        cluster.start(1);
+        cluster.join(1, 0);
+        cluster.run(0.1);
+        assert!(!cluster.node(0).is_isolated(), "{n} nodes");
+    }
+}
+
+#[test]
+fn forced_leaves_end_the_isolation() {
+    for n in [2, 4] {
+        let mut cluster = Cluster::converged(1, n, Options::lan());
+        (1..n).for_each(|node| cluster.crash(node));
+        cluster.run(20.0);
+        for node in 1..n {
+            assert!(cluster.node(0).is_isolated());
+            cluster.act(0, |protocol| protocol.force_leave(&id(node), false).unwrap());
+        }
+        assert!(!cluster.node(0).is_isolated());
+    }
+}
+
+#[test]
+fn leave_of_last_peer_is_no_isolation() {
+    let mut cluster = Cluster::converged(1, 3, Options::lan());
+    cluster.crash(2);
+    cluster.run(20.0);
+    cluster.act(1, GossipProtocol::leave);
+    cluster.run(2.0);
+    cluster.crash(1);
+    cluster.run(20.0);
+    assert!(!cluster.node(0).is_isolated());
+}
+
+#[test]
+fn standstill_is_no_isolation() {
+    let mut cluster = Cluster::converged(1, 4, Options::lan());
+    let later = cluster.node(0).next_timeout().unwrap() + Duration::from_secs(60);
+    cluster.act(0, |protocol| protocol.handle_timeout(later));
+    assert!(!cluster.node(0).is_isolated());
+}
+
+#[test]
+fn ticks_without_messages_show_isolation() {
+    let mut protocol = GossipProtocol::new(id(0), addr(0), GossipConfig::default());
+    (0..10).for_each(|_| _ = protocol.tick());
+    assert!(!protocol.is_isolated(), "a single-node cluster");
+    let updates = (1..4).map(alive).collect();
+    protocol.handle_message(addr(1), GossipMessage::Gossip { updates });
+    (0..10).for_each(|_| _ = protocol.tick());
+    assert!(protocol.is_isolated());
 }
 
 /// Returns the seconds until all of 16 nodes know of a crash, with this round trip between nodes.
