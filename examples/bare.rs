@@ -35,7 +35,7 @@ async fn main() -> Result<()> {
         return Err("usage: bare NAME IP:PORT [SEED...]".into());
     };
     let seeds = seeds.iter().map(|seed| Ok(seed.parse()?)).collect::<Result<_>>()?;
-    let transport = NetTransport::bind(address.parse()?)?;
+    let transport = NetTransport::bind(own_address(address)?)?;
     // The other members recognize a restart by the time of the start.
     let boot_epoch = UNIX_EPOCH.elapsed()?.as_secs().try_into()?;
     let options = Options { boot_epoch, ..Options::default() };
@@ -45,6 +45,15 @@ async fn main() -> Result<()> {
     let (end, ended) = tokio::sync::oneshot::channel();
     std::thread::spawn(|| end.send(io::read_to_string(io::stdin())));
     drive(&mut core, transport, seeds, ended).await
+}
+
+/// Parses the address at which this member listens, and to which the others send.
+pub(crate) fn own_address(text: &str) -> Result<SocketAddr> {
+    let address: SocketAddr = text.parse()?;
+    if address.ip().to_canonical().is_unspecified() {
+        return Err(format!("other hosts cannot send to {address}: use an IP of this host").into());
+    }
+    Ok(address)
 }
 
 /// Joins through `seeds`, and runs the core. Leaves when `stop` is ready.

@@ -154,3 +154,12 @@ async fn nodes_join_the_example() {
     sleep(VERDICT).await;
     assert_eq!(seed.crash().await, [Alive, Alive, Alive, Alive, Dead, Left]);
 }
+
+#[test]
+fn wildcard_address_is_refused() {
+    for address in ["0.0.0.0:7950", "[::]:7950", "[::ffff:0.0.0.0]:7950"] {
+        assert!(bare::own_address(address).unwrap_err().to_string().contains(address));
+        assert!(GossipProtocol::builder("a".into(), address.parse().unwrap()).build().is_ok());
+    }
+    assert!(bare::own_address("127.0.0.1:0").is_ok());
+}

@@ -47,6 +47,9 @@ fn main() -> Outcome {
         return Err("usage: std_net NAME IP:PORT [SEED...]".into());
     };
     let listener = TcpListener::bind(address)?;
+    if listener.local_addr()?.ip().to_canonical().is_unspecified() {
+        return Err(format!("other hosts cannot send to {address}: use an IP of this host").into());
+    }
     let socket = UdpSocket::bind(listener.local_addr()?)?;
     let mut config = Config::new(name, socket.local_addr()?, SystemTime::now());
     config.seeds = seeds.to_vec();

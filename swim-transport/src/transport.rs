@@ -68,7 +68,8 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Returns the bound address. If port 0 was requested, it has the actual port.
     ///
-    /// The IP is the requested one, so it may be a wildcard such as `0.0.0.0`.
+    /// The IP is the requested one, so it may be a wildcard such as `0.0.0.0`. Other hosts cannot
+    /// send to a wildcard, so do not pass it to `swim-core` as the address of a member.
     fn local_addr(&self) -> SocketAddr;
 
     /// Returns the maximum size of a datagram in bytes. It does not change.
