@@ -26,6 +26,7 @@ pub struct Builder {
     options: Options,
     tolerate_pause: Option<Duration>,
     prefer_neighbours: bool,
+    joins_by_stream: bool,
     boot_nanos: u32,
     unix_time: Option<Duration>,
     clock: Box<dyn Clock>,
@@ -56,6 +57,7 @@ impl Builder {
             options,
             tolerate_pause: None,
             prefer_neighbours: false,
+            joins_by_stream: false,
             boot_nanos: 0,
             unix_time: None,
             clock,
@@ -96,6 +98,14 @@ impl Builder {
     #[must_use]
     pub fn prefer_neighbours(mut self, prefer: bool) -> Self {
         self.prefer_neighbours = prefer;
+        self
+    }
+
+    /// For a driver that sends each request of a join by stream, and judges the answer itself.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn join_by_stream(mut self) -> Self {
+        self.joins_by_stream = true;
         self
     }
 
@@ -183,6 +193,9 @@ impl Builder {
         let mut protocol = GossipProtocol::assemble(id, address, metadata, &options, config, clock);
         if prefer_neighbours {
             protocol.engine.prefer_neighbours();
+        }
+        if self.joins_by_stream {
+            protocol.engine.join_by_stream();
         }
         if let Some(origin) = unix_time {
             protocol.engine.follow_schedule(origin);

@@ -11,6 +11,7 @@ use super::outgoing::Act;
 use super::profile::Card;
 use super::{GossipProtocol, collect, incoming};
 use crate::engine::{Answer, Incoming, MemberIdx, Message, NoticeMessage, Source};
+use crate::kind::{Kind, Seq};
 use crate::message::{Accusation, GossipMessage};
 use crate::message_ref::{MessageRef, Updates};
 use crate::user_event::UserNotice;
@@ -42,6 +43,9 @@ impl GossipProtocol {
         match message {
             MessageRef::Ping { seq, from: name } => {
                 let member = find(name);
+                if member.is_none() && self.is_about_forged_join(from, seq, name) {
+                    return;
+                }
                 self.handle_from_member(instant, act, from, member, Message::Ping { seq });
             }
             MessageRef::Ack { seq, from: name } => {
@@ -105,6 +109,15 @@ impl GossipProtocol {
             }
             MessageRef::Reachability { .. } | MessageRef::Signatures { .. } => {}
         }
+    }
+
+    /// Returns true if a ping asks about a join that this node has not sent. An ack would make this
+    /// node a member there, and so merge two clusters.
+    #[cold]
+    fn is_about_forged_join(&self, from: SocketAddr, seq: u64, name: &str) -> bool {
+        name == Kind::JOIN_QUESTION
+            && matches!(Seq::read(seq), Seq::Cookie(_))
+            && !self.engine.may_join_by_datagram(from)
     }
 
     /// Handles the updates in a `Gossip`, a `Sync` or a `Delta`.

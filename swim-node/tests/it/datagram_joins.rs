@@ -275,8 +275,52 @@ fn forged_join_gets_only_pings() {
     cluster.run(10 * SECOND);
     let received = cluster.sent.iter().filter(|(_, transmit, _)| transmit.to == addr(HOST));
     let received: Vec<_> = received.flat_map(|(.., bytes)| messages(bytes)).collect();
-    assert!(matches!(received[..], [GossipMessage::Ping { .. }]), "{received:?}");
+    // One for the datagram with the record, and one for that with the request.
+    let has_two_pings =
+        matches!(received[..], [GossipMessage::Ping { .. }, GossipMessage::Ping { .. }]);
+    assert!(has_two_pings, "{received:?}");
     assert!(cluster.nodes[0].members().get("bare").is_none());
+}
+
+#[test]
+fn forged_join_merges_no_clusters() {
+    // The node `n2` has a cluster of its own, in which it may still wait for a seed.
+    for seeds in [Vec::new(), vec![addr(99).to_string()]] {
+        let mut configs = [0, 1, 2, 3].map(config);
+        configs[2].seeds = seeds;
+        configs[3].seeds = vec![addr(2).to_string()];
+        let mut cluster = Cluster::new(configs);
+        let mut forger = Bare::new(&cluster, "n2", 2, 100);
+        let actions = forger.core.bootstrap(vec![addr(0)]);
+        forger.carry_out(&mut cluster, actions);
+        cluster.run(60 * SECOND);
+        assert!(cluster.nodes.iter().all(|node| node.members().live_count() == 2));
+    }
+}
+
+#[test]
+fn forged_join_adds_no_running_core() {
+    let mut cluster = Cluster::new((0..2).map(config));
+    let mut victim = Bare::new(&cluster, "bare", HOST, 1);
+    Bare::join(&mut cluster, HOST, 1);
+    victim.run(&mut cluster, 10 * SECOND);
+    assert!(victim.views.is_empty() && cluster.nodes[0].members().get("bare").is_none());
+}
+
+/// Cores before 0.7.0 send the same two messages, and know no kinds of pings.
+#[test]
+fn peer_that_acks_each_ping_can_join() {
+    let mut cluster = Cluster::new((0..2).map(config));
+    let bare = Bare::join(&mut cluster, HOST, 1);
+    cluster.run(STEP);
+    let sent = std::mem::take(&mut cluster.sent);
+    let received = sent.iter().filter(|(_, transmit, _)| transmit.to == addr(HOST));
+    for message in received.flat_map(|(.., bytes)| messages(bytes)) {
+        let GossipMessage::Ping { seq, .. } = message else { panic!("{message:?}") };
+        bare.send(&mut cluster, addr(0), GossipMessage::Ack { seq, from: "bare".into() });
+    }
+    cluster.run(STEP);
+    assert!(cluster.nodes[0].members().get("bare").is_some());
 }
 
 #[test]

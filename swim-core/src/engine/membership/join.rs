@@ -20,6 +20,8 @@ pub(crate) struct Join<A> {
     /// Addresses that were asked and have not answered, latest last. Only their views count as
     /// answers.
     asked: Vec<A>,
+    /// True if the driver sends each request by stream, and judges the answer itself.
+    by_stream: bool,
 }
 
 /// Maximum number of seeds that are asked in one attempt. Further ones are asked in the next.
@@ -36,7 +38,7 @@ const MAX_DELAY: u32 = 16;
 
 impl<A: Copy + PartialEq> Join<A> {
     pub(crate) fn new() -> Self {
-        Self { pending: None, asked: Vec::new() }
+        Self { pending: None, asked: Vec::new(), by_stream: false }
     }
 
     /// Attempts so far; `None` when no join is under way.
@@ -153,6 +155,18 @@ impl<P: Profile> Engine<P> {
         let pending = self.membership.join.pending.take()?;
         self.cx.deadlines.disarm(Timer::Join);
         Some(pending.seeds)
+    }
+
+    /// Notes that the driver sends each request by stream.
+    pub(crate) fn join_by_stream(&mut self) {
+        self.membership.join.by_stream = true;
+    }
+
+    /// Returns true if this node may have sent a request by datagram to `seed`.
+    pub(crate) fn may_join_by_datagram(&self, seed: P::Address) -> bool {
+        let join = &self.membership.join;
+        // A seed can send from another address than the one that was asked.
+        !join.by_stream && (join.pending.is_some() || join.is_asked(seed))
     }
 
     /// Attempts of the join that is under way; `None` when there is none.

@@ -16,6 +16,8 @@ pub(crate) enum Question {
     Name,
     /// Asks whether the agent knows this node as a member. Otherwise there is no answer.
     Membership,
+    /// Asks whether the peer joins by datagram. Otherwise there is no answer.
+    Join,
 }
 
 /// A question that was sent.
