@@ -223,6 +223,7 @@ fn each_seed_answers_at_most_once() {
 /// Checks that a core becomes a full member within a minute.
 fn assert_catches_up(mut bare: Bare, cluster: &mut Cluster) {
     bare.run(cluster, 60 * SECOND);
+    assert!(bare.is_joined(cluster));
     assert_eq!(bare.core.cluster_size(), cluster.nodes.len() + 1);
     cluster.events.clear();
     cluster.nodes[1].send_event(cluster.now, "of a node".into(), Vec::new()).unwrap();
@@ -236,12 +237,48 @@ fn assert_catches_up(mut bare: Bare, cluster: &mut Cluster) {
 
 #[test]
 fn core_catches_up_after_restart_without_epoch() {
-    for pause in [30, 1] {
+    // At one incarnation, the greater address stays.
+    for (pause, host) in [HOST, HOST + 1, HOST - 1].into_iter().flat_map(|it| [(30, it), (1, it)]) {
         let mut cluster = Cluster::new((0..3).map(config));
         joined(&mut cluster, HOST, 0).run(&mut cluster, 10 * SECOND);
         cluster.run(pause * SECOND);
         cluster.sent.clear();
-        assert_catches_up(Bare::join(&mut cluster, HOST, 0), &mut cluster);
+        assert_catches_up(Bare::join(&mut cluster, host, 0), &mut cluster);
+    }
+}
+
+#[test]
+fn restarted_core_overrides_a_higher_incarnation() {
+    for host in [HOST, HOST + 1] {
+        let mut cluster = Cluster::new((0..3).map(config));
+        let mut bare = joined(&mut cluster, HOST, 0);
+        let actions = bare.core.update_metadata("key".into(), "value".into());
+        bare.carry_out(&mut cluster, actions);
+        bare.run(&mut cluster, 10 * SECOND);
+        assert_catches_up(Bare::join(&mut cluster, host, 0), &mut cluster);
+    }
+}
+
+#[test]
+fn restart_in_place_needs_no_answer() {
+    let mut cluster = Cluster::new((0..3).map(config));
+    joined(&mut cluster, HOST, 0).run(&mut cluster, 10 * SECOND);
+    let mut bare = Bare::join(&mut cluster, HOST, 0);
+    bare.run(&mut cluster, 11 * SECOND);
+    assert!(bare.is_joined(&cluster) && bare.views.is_empty());
+    assert_eq!(bare.core.cluster_size(), 4);
+}
+
+#[test]
+fn core_with_name_of_member_stays_outside() {
+    for name in ["n0", "n1"] {
+        let mut cluster = Cluster::new((0..3).map(config));
+        let mut bare = Bare::new(&cluster, name, HOST, 0);
+        let actions = bare.core.bootstrap(vec![addr(0)]);
+        bare.carry_out(&mut cluster, actions);
+        bare.run(&mut cluster, 60 * SECOND);
+        assert!(bare.core.cluster_size() == 1 && bare.core.join_attempts().is_some(), "{name}");
+        assert_ne!(cluster.nodes[2].members().get(name).unwrap().address, addr(HOST));
     }
 }
 
@@ -329,7 +366,8 @@ fn rejected_core_gets_no_members() {
     config.admit = Some(Box::new(|_| Err("not wanted".to_owned())));
     let mut cluster = Cluster::new([config]);
     let mut bare = Bare::join(&mut cluster, HOST, 1);
-    bare.run(&mut cluster, 10 * SECOND);
+    bare.run(&mut cluster, 60 * SECOND);
+    assert!(bare.core.cluster_size() == 1 && bare.core.join_attempts().is_some());
     assert!(bare.views.is_empty() && cluster.nodes[0].members().get("bare").is_none());
 }
 

@@ -1,9 +1,14 @@
 //! Join: request all members from the seeds, until one of them answers.
+//!
+//! A node of `swim-node` answers a join by datagram only once for each run. That answer can be lost,
+//! and a restart without a boot epoch gets none. An overdue join therefore also tries what members
+//! do among each other, and ends when that has made a seed a member.
 
 use crate::engine::Engine;
 use crate::engine::message::{Dest, Message};
 use crate::engine::output::{Output, Profile};
 use crate::engine::timers::Timer;
+use crate::member::MemberState;
 use crate::time::Time;
 
 /// A join that no seed has answered yet.
@@ -35,6 +40,8 @@ const MAX_SEEDS: usize = 4 * SEEDS_PER_ATTEMPT;
 /// Maximum delay between attempts, in probe intervals. The delay doubles up to this maximum, and
 /// jitter adds up to half of the delay.
 const MAX_DELAY: u32 = 16;
+/// The first attempt at which an answer by datagram is overdue.
+const OVERDUE_ATTEMPT: u32 = 3;
 
 impl<A: Copy + PartialEq> Join<A> {
     pub(crate) fn new() -> Self {
@@ -44,6 +51,10 @@ impl<A: Copy + PartialEq> Join<A> {
     /// Attempts so far; `None` when no join is under way.
     pub(crate) fn attempts(&self) -> Option<u32> {
         self.pending.as_ref().map(|pending| pending.attempts)
+    }
+
+    fn is_overdue(&self, attempts: u32) -> bool {
+        !self.by_stream && attempts >= OVERDUE_ATTEMPT
     }
 
     /// Returns true if an answer from this address is expected.
@@ -115,7 +126,16 @@ impl<P: Profile> Engine<P> {
         attempts: u32,
         out: &mut O,
     ) {
-        self.send_join_requests(&seeds[..seeds.len().min(SEEDS_PER_ATTEMPT)], out);
+        let asked = &seeds[..seeds.len().min(SEEDS_PER_ATTEMPT)];
+        self.send_join_requests(asked, out);
+        if self.membership.join.is_overdue(attempts) {
+            for &seed in asked {
+                // A seed that lists an earlier run as live compares views. Otherwise it answers the
+                // ping with the record of that run, which this node then overrides.
+                self.cx.transmit(Dest::Address(seed), Message::Ping { seq: 0 }, out);
+                self.cx.send_view_hash(Dest::Address(seed), out);
+            }
+        }
         let intervals = (1 << (attempts - 1).min(16)).min(MAX_DELAY);
         // Nodes that were rejected at the same time must not return at the same time.
         let jitter = if attempts > 1 { self.cx.rng.unit() / 2.0 } else { 0.0 };
@@ -135,10 +155,19 @@ impl<P: Profile> Engine<P> {
         self.membership.join.expect_answers(seeds);
     }
 
-    /// Asks the seeds again, because none has answered in time.
+    /// Asks the seeds again, because none has answered in time, or ends an overdue join.
     pub(crate) fn join_timed_out<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         let Some(mut pending) = self.membership.join.pending.take() else { return };
         self.cx.deadlines.disarm(Timer::Join);
+        let is_alive = |&seed: &_| self.has_member_at(seed, |state| state == MemberState::Alive);
+        if self.membership.join.is_overdue(pending.attempts)
+            && !self.is_isolated()
+            && pending.seeds.iter().any(is_alive)
+        {
+            self.sync_soon(now, out);
+            self.remember_seeds(now, &pending.seeds, out);
+            return;
+        }
         // The first seeds may be silent, so each attempt starts at another.
         let next = match pending.seeds.len() {
             few @ ..=SEEDS_PER_ATTEMPT => few / 4,
