@@ -12,9 +12,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 use std::{env, error::Error, io, pin::pin, sync::Arc};
 
-use bytes::BytesMut;
 use swim_core::{GossipAction, GossipProtocol, Options};
-use swim_transport::{NetTransport, Transport};
+use swim_transport::{BytesMut, NetTransport, Transport};
 use swim_wire::{Codec, Packer, Packet, ProtobufCodec, decode_frame_header, encode_frame_header};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::task::JoinSet;

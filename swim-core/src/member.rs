@@ -151,6 +151,20 @@ pub struct Member {
     pub last_update: Instant,
 }
 
+/// Ignores `last_update`, so that a decoded message equals the one that was sent.
+impl PartialEq for Member {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { id, address, state, incarnation, metadata, last_update: _ } = self;
+        *id == other.id
+            && *address == other.address
+            && *state == other.state
+            && *incarnation == other.incarnation
+            && *metadata == other.metadata
+    }
+}
+
+impl Eq for Member {}
+
 /// Deserializes the name of a member, an event or a query, and checks its length.
 #[cfg(feature = "serde")]
 pub(crate) fn deserialize_name<'de, D>(deserializer: D) -> Result<String, D::Error>

@@ -33,7 +33,7 @@ use crate::user_event::{Decline, UserNotice};
 /// too many filters are errors.
 ///
 /// The enum gets no further variants or fields, so a codec may match it without a `_` arm.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum GossipMessage {
     /// Asks for an `Ack` with the same `seq` (SWIM, section 3.1).
@@ -259,7 +259,7 @@ pub enum UnreachedReason {
 }
 
 /// An update about one member.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct MemberUpdate {
     /// The member.

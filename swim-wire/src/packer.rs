@@ -15,7 +15,7 @@ use swim_core::{
 use crate::codec::Codec;
 
 /// A packet that a [`Packer`] has made.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Packet {
     /// The destination.

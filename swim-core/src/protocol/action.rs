@@ -12,7 +12,7 @@ use crate::user_event::{Decline, UserEvent, UserQuery};
 
 /// An action for the caller to carry out after a call. Carry out the actions in the order in which
 /// they are returned.
-#[derive(Debug)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GossipAction {
     /// Send a message: by datagram or, if it is too large for one, by stream. `Packer` of the crate
     /// `swim-wire` decides that, and also serves drivers without streams.

@@ -10,7 +10,7 @@ use crate::message_ref::MessageRef;
 use crate::time::Time;
 
 /// A [`GossipAction`] that borrows its content. Frequent actions have a variant of their own.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum ActionRef<'a> {
     /// Send a message: see [`GossipAction::Send`] and [`GossipAction::SendByStream`].
     #[non_exhaustive]
@@ -66,7 +66,7 @@ impl ActionRef<'_> {
 }
 
 /// A [`ProbeReport`] that borrows its content.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct ProbeReportRef<'a> {
     pub(super) cards: &'a [Card],
     pub(super) probe: &'a FailedProbe<'a>,
@@ -94,7 +94,7 @@ impl ProbeReportRef<'_> {
 }
 
 /// A [`MemberEvent`] that borrows its names.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "`MemberEvent` documents the fields")]
 pub struct MemberEventRef<'a> {

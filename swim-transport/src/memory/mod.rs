@@ -6,8 +6,7 @@
 //! reordering, wrap the transport in [`Faulty`](crate::Faulty).
 //!
 //! ```
-//! use bytes::BytesMut;
-//! use swim_transport::{Transport, memory::Network};
+//! use swim_transport::{BytesMut, Transport, memory::Network};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {

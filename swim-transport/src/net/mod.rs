@@ -36,8 +36,7 @@ const PORT_ATTEMPTS: usize = 1_000;
 /// fragment it.
 ///
 /// ```
-/// use bytes::BytesMut;
-/// use swim_transport::{NetTransport, Transport};
+/// use swim_transport::{BytesMut, NetTransport, Transport};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {

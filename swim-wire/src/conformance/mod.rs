@@ -92,7 +92,6 @@
 mod frames;
 mod messages;
 
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
@@ -399,26 +398,5 @@ fn members(message: &GossipMessage) -> &[Member] {
 }
 
 fn assert_same(rule: &str, decoded: &[GossipMessage], sent: &[GossipMessage]) {
-    let now = Instant::now();
-    let decoded: Vec<_> = decoded.iter().map(|message| comparable(message, now)).collect();
-    let sent: Vec<_> = sent.iter().map(|message| comparable(message, now)).collect();
     assert_eq!(decoded, sent, "{rule}: decoded and sent messages differ");
-}
-
-/// Formats a message with all its fields. Maps are sorted, and all times are `now`.
-fn comparable(message: &GossipMessage, now: Instant) -> String {
-    let mut message = message.clone();
-    let mut metadata: Vec<Option<BTreeMap<_, _>>> = Vec::new();
-    if let GossipMessage::Gossip { updates } | GossipMessage::Delta { updates, .. } = &mut message {
-        for update in updates {
-            metadata.push(update.metadata.take().map(|map| map.into_iter().collect()));
-        }
-    }
-    if let GossipMessage::Sync { members } = &mut message {
-        for member in members {
-            member.last_update = now;
-            metadata.push(Some(std::mem::take(&mut member.metadata).into_iter().collect()));
-        }
-    }
-    format!("{message:?}, metadata {metadata:?}")
 }
