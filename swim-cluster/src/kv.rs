@@ -26,12 +26,12 @@
 //!
 //! The crate [`swim_kv`] has the guarantees.
 
+mod key_watch;
 mod member_change;
 mod member_follower;
 mod member_watch;
 pub(crate) mod setup;
 
-use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
@@ -46,6 +46,7 @@ use tokio::sync::watch;
 use crate::diagnostics::Metric;
 use crate::driver::kv_view::KvView;
 use crate::node::Node;
+pub use key_watch::Watch;
 pub use member_change::{MemberChange, MemberChangeKind};
 pub use member_watch::MemberWatch;
 
@@ -199,9 +200,7 @@ impl Kv {
 
     /// Returns the keys with this prefix that exist, and then their changes.
     pub fn watch(&self, prefix: impl Into<String>) -> Watch {
-        let mut copies = self.node.context.copies.clone();
-        copies.mark_changed();
-        Watch { copies, prefix: prefix.into(), seen: Copies::default(), ready: VecDeque::new() }
+        Watch::new(self.node.context.copies.clone(), prefix.into())
     }
 
     /// Returns the live members with their keys, and then their joins, changes, restarts and
@@ -316,33 +315,5 @@ impl Kv {
         call: impl FnOnce(&mut Replicator, &mut Context<'_>) -> R + Send + 'static,
     ) -> Result<R, KvError> {
         self.node.with_extension(call).await?.ok_or(KvError::Unavailable)
-    }
-}
-
-/// The changes of keys with one prefix; from [`Kv::watch`]. It does not keep the node running.
-///
-/// A slow reader misses no final state: the versions of a member that it has not read are merged.
-#[derive(Debug)]
-pub struct Watch {
-    copies: watch::Receiver<Copies>,
-    prefix: String,
-    /// The copies to which the updates so far lead.
-    seen: Copies,
-    ready: VecDeque<Update>,
-}
-
-impl Watch {
-    /// Returns the next changes of one member, or `None` when the node has stopped. Cancel safe.
-    pub async fn next(&mut self) -> Option<Update> {
-        while self.ready.is_empty() {
-            let is_over = self.copies.changed().await.is_err();
-            let current = self.copies.borrow_and_update().clone();
-            self.ready = current.updates_since(&self.seen, &self.prefix).into();
-            self.seen = current;
-            if is_over {
-                break;
-            }
-        }
-        self.ready.pop_front()
     }
 }

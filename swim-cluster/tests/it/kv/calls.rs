@@ -193,6 +193,24 @@ async fn death_makes_room_for_a_refused_copy() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn watch_is_a_stream() {
+    use futures_util::StreamExt as _;
+    let node = spawn(&Network::new(), 1).await;
+    let kv = node.kv();
+    kv.set("a/1", "").await.unwrap();
+    let mut watch = kv.watch("a/");
+    assert_eq!(watch.next().await.unwrap().version, 1);
+    assert!(tokio::time::timeout(SECOND, watch.next()).await.is_err());
+    let versions = tokio::spawn(watch.map(|update| update.version).collect::<Vec<_>>());
+    for key in ["a/2", "b", "a/3"] {
+        sleep(SECOND).await;
+        kv.set(key, "").await.unwrap();
+    }
+    node.abort().await;
+    assert_eq!(versions.await.unwrap(), [2, 4]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn initial_keys_are_the_first_version() {
     let network = Network::new();
     let reader = spawn(&network, 1).await;
