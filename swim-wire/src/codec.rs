@@ -19,8 +19,8 @@ use crate::version::{MAJOR, MINOR};
 /// The methods with `_ref` in their names do the same with borrowed messages. Their defaults copy
 /// the messages, so a codec works without them, and is faster with them.
 ///
-/// The methods for frames serve extensions. A codec without them is enough for membership, events
-/// and queries.
+/// The methods for frames serve extensions, such as keys and requests. A codec without them is
+/// enough only for membership, events and queries.
 ///
 /// The standard codec is [`ProtobufCodec`]. Implement this trait to use another wire format. The
 /// module `conformance` has an example and tests of the rules below.

@@ -2,89 +2,13 @@
 //!
 //! A codec passes when [`run_all`] returns. A function panics when its rule is broken, and the
 //! message names the rule. `make` creates the codec for the members of a cluster, whose name has 1
-//! to 64 bytes. Pass a closure, as below.
+//! to 64 bytes.
 //!
-//! This codec writes each value in the format of the crate `postcard`. It needs the feature `serde`
-//! of `swim-core`, which also checks names and metadata:
+//! A codec without frames passes too, but its nodes have no keys, requests or other extensions. So
+//! also run `conformance::run_with` of the crate `swim-cluster`. This codec passes both:
 //!
 //! ```
-//! use bytes::BytesMut;
-//! use serde::{Deserialize, Serialize};
-//! use swim_core::GossipMessage;
-//! use swim_wire::{Codec, DecodeError, Decoded};
-//!
-//! const VERSION: u8 = 1;
-//! /// One packet has the list of all members, here 65,536 of up to 128 bytes. The shortest update
-//! /// has 6 bytes, and 120 in memory. So a packet can take more than 20 times its length.
-//! const MAX_PACKET: usize = 8 << 20;
-//! const MAX_MESSAGES: usize = 1024;
-//!
-//! struct Postcard {
-//!     cluster: String,
-//! }
-//!
-//! fn put(value: &impl Serialize, packet: &mut BytesMut) {
-//!     let written = postcard::to_extend(value, std::mem::take(packet));
-//!     *packet = written.expect("messages can be serialized");
-//! }
-//!
-//! /// Returns a value and the bytes after it.
-//! fn take<'a, T: Deserialize<'a>>(packet: &'a [u8]) -> Result<(T, &'a [u8]), DecodeError> {
-//!     let invalid = |error: postcard::Error| DecodeError::Invalid { reason: error.to_string() };
-//!     postcard::take_from_bytes(packet).map_err(invalid)
-//! }
-//!
-//! impl Codec for Postcard {
-//!     fn start(&self, packet: &mut BytesMut) {
-//!         packet.clear();
-//!         put(&(VERSION, &self.cluster), packet);
-//!     }
-//!
-//!     fn encoded_len(&self, message: &GossipMessage) -> usize {
-//!         let size = postcard::ser_flavors::Size::default();
-//!         postcard::serialize_with_flavor(message, size).expect("messages can be serialized")
-//!     }
-//!
-//!     fn append(&self, message: &GossipMessage, packet: &mut BytesMut) {
-//!         put(message, packet);
-//!     }
-//!
-//!     fn decode(
-//!         &self,
-//!         packet: &[u8],
-//!         messages: &mut Vec<GossipMessage>,
-//!     ) -> Result<Decoded, DecodeError> {
-//!         messages.clear();
-//!         if packet.len() > MAX_PACKET {
-//!             let reason = format!("{} bytes, the maximum is {MAX_PACKET}", packet.len());
-//!             return Err(DecodeError::AboveLimit { reason });
-//!         }
-//!         let (version, rest) = take::<u8>(packet)?;
-//!         if version != VERSION {
-//!             return Err(DecodeError::OtherMajor { found: version.into() });
-//!         }
-//!         let (cluster, mut rest) = take::<&str>(rest)?;
-//!         if cluster != self.cluster {
-//!             let found = cluster.chars().take(64).collect();
-//!             return Err(DecodeError::OtherCluster { found, expected: self.cluster.clone() });
-//!         }
-//!         let mut decoded = Vec::new();
-//!         while !rest.is_empty() {
-//!             if decoded.len() == MAX_MESSAGES {
-//!                 let reason = format!("more than {MAX_MESSAGES} messages");
-//!                 return Err(DecodeError::AboveLimit { reason });
-//!             }
-//!             let (message, after) = take(rest)?;
-//!             decoded.push(message);
-//!             rest = after;
-//!         }
-//!         *messages = decoded;
-//!         Ok(Decoded::default())
-//!     }
-//! }
-//!
-//! // In your test:
-//! swim_wire::conformance::run_all(|cluster| Postcard { cluster: cluster.to_owned() });
+#![doc = include_str!("../../examples/postcard_codec.rs")]
 //! ```
 //!
 //! The messages come from [`RandomMessages`], always with the same seeds.
