@@ -16,9 +16,6 @@ mod leader_and_ring {}
 #[doc = include_str!("../../../docs/tasks/moving-from-chitchat.md")]
 mod moving_from_chitchat {}
 
-#[doc = include_str!("../../../docs/tasks/moving-from-foca.md")]
-mod moving_from_foca {}
-
 #[doc = include_str!("../../../docs/tasks/moving-from-memberlist-and-serf.md")]
 mod moving_from_memberlist_and_serf {}
 
