@@ -1,8 +1,8 @@
 //! Join: request all members from the seeds, until one of them answers.
 //!
-//! A node of `swim-node` answers a join by datagram only once for each run. That answer can be lost,
-//! and a restart without a boot epoch gets none. An overdue join therefore also tries what members
-//! do among each other, and ends when that has made a seed a member.
+//! A node of `swim-node` answers a join by datagram once for each run. That answer can be lost,
+//! and a restart without a boot epoch gets none. An overdue join therefore also compares views with
+//! the seeds, as any member may, and ends when that has made a seed a member.
 
 use crate::engine::Engine;
 use crate::engine::message::{Dest, Message};
@@ -130,9 +130,6 @@ impl<P: Profile> Engine<P> {
         self.send_join_requests(asked, out);
         if self.membership.join.is_overdue(attempts) {
             for &seed in asked {
-                // A seed that lists an earlier run as live compares views. Otherwise it answers the
-                // ping with the record of that run, which this node then overrides.
-                self.cx.transmit(Dest::Address(seed), Message::Ping { seq: 0 }, out);
                 self.cx.send_view_hash(Dest::Address(seed), out);
             }
         }
