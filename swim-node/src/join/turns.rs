@@ -3,10 +3,10 @@
 //! A silent host occupies a stream for up to 20 s, and the protocol repeats its requests from the
 //! start of the list. So an address that found no stream waits here, and gets the next free one.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use super::Joiner;
+use super::address_queue::AddressQueue;
 use crate::env::Env;
 use crate::outbox::Outbox;
 use crate::outbox::streams::{MAX_REQUESTS, Purpose};
@@ -16,9 +16,7 @@ use crate::outbox::streams::{MAX_REQUESTS, Purpose};
 pub(super) struct Turns {
     /// The addresses that the present input may have left out.
     surplus: Vec<SocketAddr>,
-    /// The longest waiting address comes first.
-    queue: Vec<SocketAddr>,
-    queued: BTreeSet<SocketAddr>,
+    queue: AddressQueue,
 }
 
 impl Turns {
@@ -40,42 +38,35 @@ impl Joiner {
     }
 
     fn queue_unsent(&mut self, env: &Env, outbox: &mut Outbox) {
+        let under_way = outbox.streams.request_receivers();
         for to in outbox.unsent_requests.drain(..).chain(self.turns.surplus.drain(..)) {
-            if outbox.streams.is_open_to(to, Purpose::Request) {
+            if under_way.contains(&to) {
                 continue;
             }
             self.open_requests.remove(&to);
             self.seeds.handle_delay(to, env.now);
             self.calls.handle_delay(to);
-            if self.turns.queued.insert(to) {
-                self.turns.queue.push(to);
-            }
+            self.turns.queue.push(to);
         }
     }
 
-    /// Returns whether any request was sent. O(n log n) in the addresses of all joins.
+    /// Returns whether any request was sent. It follows the end of each stream, so it must not walk
+    /// over all addresses.
     fn send_queued(&mut self, env: &mut Env, outbox: &Outbox) -> bool {
-        let free = outbox.streams.free_requests();
-        if free == 0 {
-            return false;
-        }
-        let others = self.seeds.asking().iter().chain(self.rejoin.asking()).copied();
-        let wanted: BTreeSet<_> = self.calls.open_addresses().chain(others).collect();
-        let Turns { queue, queued, .. } = &mut self.turns;
-        // A caller must not wait behind seeds, which are asked without end.
-        queue.sort_by_key(|to| !self.calls.awaits_turn_of(to));
         let mut next = Vec::new();
-        queue.retain(|to| {
-            if wanted.contains(to) && !outbox.streams.is_open_to(*to, Purpose::Request) {
-                if next.len() == free {
-                    return true;
-                }
-                next.push(*to);
+        // A caller must not wait behind seeds, which are asked without end.
+        while next.len() < outbox.streams.free_requests()
+            && let Some(to) = self.calls.first_unasked().or_else(|| self.turns.queue.first())
+        {
+            self.turns.queue.remove(&to);
+            self.calls.handle_turn(to, env.now);
+            let is_wanted = self.seeds.is_asking(&to)
+                || self.calls.is_asking(&to)
+                || self.rejoin.asking().contains(&to);
+            if is_wanted && !outbox.streams.is_open_to(to, Purpose::Request) {
+                next.push(to);
             }
-            self.calls.handle_turn(*to, env.now);
-            queued.remove(to);
-            false
-        });
+        }
         if !next.is_empty() {
             env.actions.extend(env.protocol.send_join_requests(&next));
         }

@@ -3,6 +3,7 @@
 
 mod agent_allocations;
 mod allocations;
+mod joins;
 mod memory;
 mod nodes;
 mod own_services;

@@ -107,7 +107,7 @@ impl<P: Profile> Engine<P> {
         let own = self.cx.table.address(self.cx.table.me);
         let mut distinct: Vec<P::Address> = Vec::new();
         for &seed in seeds {
-            if seed != own && !distinct.contains(&seed) && distinct.len() < MAX_SEEDS {
+            if distinct.len() < MAX_SEEDS && seed != own && !distinct.contains(&seed) {
                 distinct.push(seed);
             }
         }
