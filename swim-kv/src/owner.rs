@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use swim_node::extension::Context;
+use swim_node::swim_core::internal::boot_epoch;
 
 use crate::broadcast::{Broadcast, Duty};
 use crate::deadlines::Deadlines;
@@ -138,7 +139,7 @@ impl Owner {
     pub(crate) fn follow_incarnation(&mut self, cx: &mut Context<'_>, store: &mut Store) {
         let Some(stamp) = store.get(cx.name().as_str()).map(|own| own.stamp) else { return };
         let incarnation = cx.members().local().incarnation;
-        let is_other_epoch = incarnation >> 32 != stamp.incarnation >> 32;
+        let is_other_epoch = boot_epoch(incarnation) != boot_epoch(stamp.incarnation);
         if is_other_epoch || incarnation.saturating_sub(stamp.incarnation) >= MAX_DRIFT {
             self.restart_history(cx, store, stamp.version);
         }

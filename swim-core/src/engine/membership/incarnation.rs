@@ -20,13 +20,14 @@ pub(crate) fn first_incarnation(boot_epoch: u32, boot_nanos: u32) -> Incarnation
 }
 
 /// Returns the boot epoch in an incarnation.
-pub(crate) fn epoch(incarnation: Incarnation) -> u64 {
+#[inline]
+pub fn boot_epoch(incarnation: Incarnation) -> u64 {
     incarnation >> 32
 }
 
 /// Returns true if a member restarted between these two incarnations.
 pub fn has_restarted(before: Incarnation, now: Incarnation) -> bool {
-    epoch(now) > epoch(before) || now.saturating_sub(before) >= RESTART
+    boot_epoch(now) > boot_epoch(before) || now.saturating_sub(before) >= RESTART
 }
 
 #[cfg(test)]

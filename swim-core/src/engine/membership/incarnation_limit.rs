@@ -5,7 +5,7 @@
 //! the time of a boot, and the limit lies some decades ahead of the present. Each second adds room
 //! for 2^32 refutations and 2^20 events. Without boot epochs, the limit is fixed.
 
-use super::incarnation::RESTART;
+use super::incarnation::{RESTART, boot_epoch};
 use crate::member::Incarnation;
 use crate::time::Time;
 
@@ -112,7 +112,7 @@ impl IncarnationLimit {
     /// Returns true if this node and a member at `incarnation` accept each other. If their clocks
     /// are decades apart, one of the two rejects the other.
     pub(crate) fn is_mutual(&self, incarnation: Incarnation) -> bool {
-        let [own, other] = [self.boot, incarnation >> 32].map(|epoch| epoch as u32);
+        let [own, other] = [self.boot, boot_epoch(incarnation)].map(|epoch| epoch as u32);
         incarnation < self.alive && accepts_boot_epoch(other, own)
     }
 
