@@ -58,7 +58,7 @@ pub(crate) fn handle_match(env: &mut Env, incoming: IncomingQuery, is_match: boo
         env.events.push_back(Event::KeyQuery(incoming));
     } else if query.name == IncomingQuery::KEYS {
         decline(env, &incoming, Decline::NoHandler);
-    } else if env.is_leaving && query.name != IncomingQuery::PING {
+    } else if env.is_leaving() && query.name != IncomingQuery::PING {
         decline(env, &incoming, Decline::Busy);
     } else {
         if query.ack {
