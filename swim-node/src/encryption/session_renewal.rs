@@ -52,7 +52,7 @@ impl SessionRenewal {
     /// Starts a new session if a dead member sends to this single-node cluster. The member can
     /// refute its death only after it has received the report, and there is no relay to ask.
     pub(crate) fn after_dead_sender(&mut self, env: &Env, origin: &Origin) {
-        if env.is_single_node && matches!(origin, Origin::Unvalidated { remembered: true, .. }) {
+        if env.is_single_node() && matches!(origin, Origin::Unvalidated { remembered: true, .. }) {
             self.renew(env, MIN_LIFETIME);
         }
     }
