@@ -18,6 +18,8 @@ mod window;
 
 use std::time::{Duration, Instant};
 
+use swim_core::MemberId;
+
 use crate::clock::earliest;
 use inbound::InboundLinks;
 use outbound::OutboundLinks;
@@ -42,6 +44,11 @@ impl Links {
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         self.outbound.handle_timeout(now);
         self.inbound.handle_timeout(now);
+    }
+
+    pub(crate) fn remove(&mut self, member: &MemberId) {
+        self.outbound.remove(member);
+        self.inbound.remove(member);
     }
 
     /// Frees descriptors for probes and joins.
