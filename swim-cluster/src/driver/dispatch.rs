@@ -50,11 +50,9 @@ impl Driver {
         self.pass_on_outputs();
     }
 
-    /// Looks for a shortage if accepts have failed. The transport repeats them without a report.
+    /// Looks for a shortage if accepts have failed.
     fn check_accepts(&mut self) {
-        let Some(stats) = self.transport.net_stats() else { return };
-        let before = std::mem::replace(&mut self.accept_retries, stats.accept_retries);
-        if stats.accept_retries > before
+        if self.sending.take_failed_accepts() > 0
             && let Err(shortage) = host::check_sockets()
         {
             self.context.shortages.note(shortage);
@@ -97,17 +95,16 @@ impl Driver {
 
     fn handle_address(&mut self, change: AddressChange, now: std::time::Instant) {
         match change {
-            AddressChange::Lost(address) => self.lost_addr = address,
+            AddressChange::Lost(address) => self.sending.lost_addr = address,
             AddressChange::Moved { advertised, transport, announcement } => {
                 if let Some(BoundTransport { transport, run }) = transport {
                     *lock(&self.context.local_addr) = transport.local_addr();
                     self.core.set_transport(Arc::clone(&transport) as _, transport.local_addr());
-                    self.streams.transport = Arc::clone(&transport);
-                    (self.transport, self.next_run) = (transport, Some(run));
+                    (self.sending.transport, self.next_run) = (transport, Some(run));
                 } else {
-                    self.transport.reset_connections();
+                    self.sending.transport.reset_connections();
                 }
-                (self.lost_addr, self.announcement) = (None, announcement);
+                (self.sending.lost_addr, self.announcement) = (None, announcement);
                 if self.seed_lookups.as_ref().is_some_and(SeedLookups::is_followed) {
                     self.core.replace_provisional_address(now, advertised);
                 } else {
@@ -118,24 +115,11 @@ impl Driver {
     }
 
     fn handle_command(&mut self, command: Command, now: std::time::Instant) {
-        let Self { core, callers, queries, .. } = self;
+        let Self { context, core, sending, meter, callers, queries, .. } = self;
         match command {
             Command::Call(call) => callers.reply(call(core, now)),
             Command::Info(reply) => {
-                let mut info = Info::new(&self.context, core, now);
-                self.meter.add_to(&mut info.counters);
-                info.counters.datagrams_sent -= self.unsent.0;
-                info.counters.datagram_bytes_sent -= self.unsent.1;
-                info.counters.shortages = self.context.shortages.count();
-                info.counters.state_errors = self.context.data_dir.failed_writes();
-                info.net = self.transport.net_stats();
-                if self.context.crash_evidence {
-                    info.watch = info.watch.with_port(self.transport.watch_port());
-                }
-                info.certificate_expiry = self.transport.certificate_expiry();
-                info.certificate_problem = self.transport.certificate_problem();
-                info.lost_addr = self.lost_addr;
-                info.queries_open = queries.count_open();
+                let info = Info::new(context, core, sending, meter, queries.count_open(), now);
                 callers.reply(reply_with(reply, info));
             }
             Command::Join { targets, all, reply } => {

@@ -18,7 +18,7 @@ impl Driver {
         #[cfg(feature = "kv")]
         self.publisher.kv.follow(&mut self.core, now);
         loop {
-            self.send_packets();
+            self.sending.send_packets(&mut self.core, &mut self.streams, &mut self.links);
             // The handling of a query can cause further packets.
             let Some(event) = self.core.poll_event() else { break };
             self.handle_event(event);
@@ -37,7 +37,7 @@ impl Driver {
             Event::MembersChanged => publisher.has_new_members = true,
             Event::Member(event) => {
                 if matches!(event.kind, EventKind::Died | EventKind::Left) {
-                    self.transport.disconnect(event.address);
+                    self.sending.transport.disconnect(event.address);
                 }
                 publisher.new_events.push(EventItem::Event(event));
             }

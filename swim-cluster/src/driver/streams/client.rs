@@ -19,21 +19,26 @@ use crate::panics::catch_future;
 
 /// Streams that this node opens. The core limits their number.
 pub(crate) struct OutboundStreams {
-    pub(crate) transport: Arc<dyn DynTransport>,
     pub(crate) exchange: Arc<Exchange>,
     tasks: JoinSet<()>,
     watches: Vec<(StreamId, AbortHandle)>,
 }
 
 impl OutboundStreams {
-    pub(crate) fn new(transport: Arc<dyn DynTransport>, exchange: Arc<Exchange>) -> Self {
-        Self { transport, exchange, tasks: JoinSet::new(), watches: Vec::new() }
+    pub(crate) fn new(exchange: Arc<Exchange>) -> Self {
+        Self { exchange, tasks: JoinSet::new(), watches: Vec::new() }
     }
 
     /// Sends `packet` to `to` on a new stream, and reports its answers and its end to the driver.
-    pub(crate) fn open(&mut self, to: SocketAddr, stream: OutboundStream, packet: BytesMut) {
+    pub(crate) fn open(
+        &mut self,
+        transport: &Arc<dyn DynTransport>,
+        to: SocketAddr,
+        stream: OutboundStream,
+        packet: BytesMut,
+    ) {
         while self.tasks.try_join_next().is_some() {}
-        let (transport, exchange) = (Arc::clone(&self.transport), Arc::clone(&self.exchange));
+        let (transport, exchange) = (Arc::clone(transport), Arc::clone(&self.exchange));
         let task = async move {
             let exchanged = async {
                 match stream.is_to_watch_port {
