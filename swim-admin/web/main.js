@@ -44,7 +44,7 @@ const services = new Services({ openDetail: (name) => detail.open(name), onChang
 const store = new Store({
   onChange() {
     table.update();
-    showClusterState();
+    catchUpWithTable();
   },
   visibleNames: () => table.visibleNames(),
 });
@@ -85,7 +85,14 @@ function localHealthFact({ isolated, local_health: score }) {
   return [term, `degraded, ${score} of 8`, 'this agent may have a network or load problem', true];
 }
 
-/** Shows the headline. It counts the members of the table, so that the two always agree. */
+/** Gets the problems at once if the table has other failed members, so that the two agree. */
+async function catchUpWithTable() {
+  const differs = (state) => info !== null && info.members[state] !== store.counts()[state];
+  // After an error, the event stream fails too and reports it.
+  if (['dead', 'suspect'].some(differs)) await pollInfo().catch(() => {});
+  showClusterState();
+}
+
 function showClusterState() {
   if (lostSince !== null) showUnknownHeadline('the page has no connection to the agent');
   else if (info !== null && store.members.size > 0) showHeadline(info, store.counts(), services);
@@ -241,12 +248,16 @@ function markRestart(id) {
   lastEventId = id;
 }
 
-/** Requests the agent's state and new samples, and shows both. */
-async function poll() {
+async function pollInfo() {
   const previous = info;
   info = await getJson('/v1/info');
   if (previous !== null && info.started !== previous.started) showRestart();
   showInfo();
+}
+
+/** Requests the agent's state and new samples, and shows both. */
+async function poll() {
+  await pollInfo();
   const series = await getJson(samples.length === 0 ? '/v1/series' : '/v1/series?last=5');
   samples.push(...newSamples(samples, series, performance.now()));
   const end = samples.at(-1)?.at;

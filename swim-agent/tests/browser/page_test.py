@@ -40,7 +40,7 @@ class Members(PageTest):
         self.until_headline("ok", "All 2 members alive")
         b.end()
         until("the agent is isolated", lambda: "nothing has arrived" in self.text("#headline"))
-        self.assertRegex(self.text("#headline-text"), "^This agent is isolated")
+        self.assertRegex(self.text("#headline-text"), "^This agent has been isolated")
         row = "#rows tr:has(a[href='#member={}'])".format
         until("b is unreachable", lambda: "unreachable since" in self.text(row("b")))
         self.assertNotIn("unreachable", self.text(row("a")))
@@ -350,7 +350,7 @@ def sample(time):
 INFO = {
     "name": "node-1", "cluster": "large", "address": "10.0.0.1:7946", "version": "0", "uptime_ms": 7_200_000,
     "started": "2026-01-01T00:00:00.000Z", "members": {"alive": 9_990, "suspect": 0, "dead": 10, "left": 0},
-    "local_health": 0, "ready": True, "unready": None, "updates_waiting": 0,
+    "local_health": 0, "ready": True, "unready": None, "updates_waiting": 0, "problems": [],
 }
 
 
@@ -379,18 +379,17 @@ class FakeAgentAnswers(PageTest):
         self.until_headline("ok", "All 2 members alive")
         self.assertIn("Local healthdegraded, 3 of 8", self.text("#facts"))
 
-    def test_headline_lists_failures_before_warnings(self) -> None:
-        info = dict(INFO)
+    def test_headline_has_the_problems_of_the_agent(self) -> None:
+        suspect = {"severity": "warning", "text": "1 member suspect", "note": "x, y"}
+        info = {**INFO, "problems": [suspect]}
         members = [member(1), {**member(2), "state": "suspect"}]
         self.fake(members, info=info)
         self.until_headline("warning", "1 member suspect")
         members.append({**member(3), "state": "dead"})
-        info |= {"ready": False, "unready": "no seed has answered",
-                 "members_missing": {"count": 2, "names": ["x", "y"]}}
-        text = "1 member dead, 1 member suspect, 2 members missing, this agent is not ready"
-        self.until_headline("failure", text)
+        info["problems"] = [{"severity": "failure", "text": "1 member dead", "note": "z"}, suspect]
+        self.until_headline("failure", "1 member dead, 1 member suspect")
         self.until_rows("node-3:dead", "node-2:suspect", "node-1:alive")
-        self.assertIn("restarted: x, y; no seed has answered", self.text("#headline-note"))
+        self.assertIn("; z; x, y", self.text("#headline-note"))
 
     def test_member_url_keeps_the_prefix(self) -> None:
         answer = {"agent": "node-1", "member": member(1), "history": []}

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
+use swim_admin::routes::info::problems;
 use swim_admin::routes::info::{
     CoordinateBody, InfoBody, IsolatedBody, MemberCounts, MissingBody, ShortageBody, StandstillBody,
 };
@@ -15,7 +16,6 @@ use crate::commands::history;
 use crate::output;
 use crate::output::failure::Failure;
 use crate::output::instance::InstanceText;
-use crate::output::trouble;
 
 /// The key of the share of refuted suspicions and deaths.
 const REFUTED: &str = "convergence.false_positive_rate";
@@ -253,13 +253,12 @@ fn member_limit(info: &InfoBody) -> String {
     }
 }
 
-/// The description of the first line. The agent sends none, because the line is not a field of
-/// its answer.
+/// The description of the first line. The agent sends none, because this command makes the line.
 const PROBLEMS_DESCRIPTION: &str = "Summary of the lines below: dead, suspect, awaited or missing \
     members, failing services or files, and an agent that is isolated, in maintenance or not ready.";
 
 fn problems(info: &InfoBody) -> String {
-    let texts: Vec<_> = trouble::problems(info).into_iter().map(|problem| problem.text).collect();
+    let texts: Vec<_> = problems::find(info).into_iter().map(|problem| problem.text).collect();
     list_or(&texts, ", ", "none")
 }
 

@@ -5,8 +5,8 @@ use std::time::Instant;
 use ratatui::style::{Modifier, Style};
 use ratatui::text::{Line, Span};
 use swim_admin::routes::info::InfoBody;
+use swim_admin::routes::info::problems::{self, Severity};
 
-use crate::output::trouble::{self, Severity};
 use crate::output::{self, printable};
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::state::TopState;
@@ -43,7 +43,7 @@ pub(super) fn header_lines(
 /// Formats the problems of the cluster, or that it has none. A problem that does not fit starts a
 /// new line.
 fn headlines(info: &InfoBody, theme: &Theme, width: usize) -> Vec<Line<'static>> {
-    let problems = trouble::problems(info);
+    let problems = problems::find(info);
     if problems.is_empty() {
         let text = match info.members.alive {
             1 => "OK: this agent is the only live member".to_owned(),
