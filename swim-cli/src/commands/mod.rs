@@ -4,6 +4,7 @@
 
 mod completions;
 mod event;
+pub(crate) mod event_line;
 mod force_leave;
 pub mod help;
 pub(crate) mod history;

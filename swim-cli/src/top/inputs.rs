@@ -7,13 +7,13 @@ use std::sync::mpsc::{
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anstream::adapter::strip_str;
 use ratatui::crossterm::event::{self, Event, KeyEvent};
 use ratatui::crossterm::terminal::disable_raw_mode;
 use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::members::MembersBody;
 
 use crate::client::Client;
+use crate::commands::event_line::EventLine;
 use crate::commands::{info, monitor};
 use crate::output::failure::{Failure, cannot};
 use crate::output::instance::InstanceText;
@@ -44,8 +44,7 @@ pub(crate) enum Input {
     Error(String),
     /// The details of the member with this name, or the error.
     Details(String, MemberDetails),
-    /// An event, as one line.
-    Event(String),
+    Event(EventLine),
     Key(KeyEvent),
     /// The size of the terminal has changed.
     Resized,
@@ -182,8 +181,14 @@ fn forward_events(
             // An empty line ends an event. An event that was cut off is sent again.
             None => {
                 if let Some(data) = data.take() {
-                    let line = monitor::to_text(&data).unwrap_or_else(|why| why.to_string());
-                    inputs.send(Input::Event(strip_str(&line).to_string()))?;
+                    let line = EventLine::parse(&data).unwrap_or_else(|why| {
+                        EventLine::new(
+                            None,
+                            "error",
+                            crate::output::printable(&why.to_string()).into(),
+                        )
+                    });
+                    inputs.send(Input::Event(line))?;
                 }
                 if id.is_some() {
                     *last_id = id.take();

@@ -6,6 +6,7 @@ use std::time::Instant;
 use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::members::{MemberBody, MemberDetailBody, MembersBody};
 
+use crate::commands::event_line::EventLine;
 use crate::output::instance::InstanceText;
 use crate::top::cursor::Cursor;
 use crate::top::keys::{Action, Movement};
@@ -32,7 +33,7 @@ pub(crate) struct TopState {
     /// The latest answers, the newest last.
     infos: VecDeque<InfoBody>,
     /// The newest first, each as `swim monitor` prints it.
-    pub(crate) events: VecDeque<String>,
+    pub(crate) events: VecDeque<EventLine>,
     /// The details of the member with this name, or the error.
     details: Option<(String, MemberDetails)>,
     /// Time of the first failed request since the last answer, and the latest error.
@@ -127,7 +128,7 @@ impl TopState {
     }
 
     /// Stores an event.
-    pub(crate) fn on_event(&mut self, line: String) {
+    pub(crate) fn on_event(&mut self, line: EventLine) {
         self.events.push_front(line);
         self.events.truncate(MAX_EVENTS);
         // If the user has scrolled down to older events, the same events stay visible.
@@ -477,18 +478,19 @@ mod tests {
     #[test]
     fn events_are_bounded_and_keep_duplicates() {
         let mut state = four_members();
+        let line = |details| super::EventLine::new(None, "user", details);
         for n in 0..2_000 {
-            state.on_event(format!("{n} event"));
+            state.on_event(line(format!("{n} event")));
         }
-        state.on_event("1999 event".to_owned());
-        let event = |at: usize| state.events[at].as_str();
+        state.on_event(line("1999 event".to_owned()));
+        let event = |at: usize| state.events[at].details.as_str();
         assert_eq!((state.events.len(), event(0), event(1)), (500, "1999 event", "1999 event"));
         // If the user has scrolled down to older events, the same events stay visible.
         state.on_action(Action::Events);
         state.limit_scroll(500, 10);
         state.on_action(Action::Move(Movement::Down));
-        state.on_event("missed 3 events".to_owned());
-        state.on_event("missed 3 events".to_owned());
+        state.on_event(line("missed 3 events".to_owned()));
+        state.on_event(line("missed 3 events".to_owned()));
         assert_eq!(state.limit_scroll(500, 10), 3);
     }
 }

@@ -28,30 +28,14 @@ pub(super) fn events_pane(
 ) -> Vec<Line<'static>> {
     let mut lines = vec![Line::styled("Events, the latest first", bold())];
     for event in state.events.iter().take(max_events) {
-        lines.push(event_line(event, theme));
+        let [time, kind, details] = event.columns(false);
+        let kind = Span::styled(kind, theme.style(&event.color));
+        lines.push(Line::from(vec![time.into(), kind, details.into()]));
     }
     if state.events.is_empty() {
         lines.push(Line::raw("none so far"));
     }
     lines
-}
-
-/// Formats an event without the date, and colours its kind.
-fn event_line(event: &str, theme: &Theme) -> Line<'static> {
-    let text = match event.split_once('T') {
-        Some((date, time_and_rest)) if date.len() == 10 => time_and_rest,
-        _ => event,
-    };
-    match text.split_once("  ") {
-        Some((_time, rest)) => {
-            let kind = rest.split(' ').next().unwrap_or_default();
-            // The new status gives the colour of a change of a service.
-            let status = rest.split_once(" -> ").and_then(|(_, after)| after.split(' ').next());
-            let word = status.filter(|_| kind == "service").unwrap_or(kind);
-            colored_line(text, word, theme)
-        }
-        None => Line::raw(text.to_owned()),
-    }
 }
 
 /// Colours the first occurrence of a state or a kind of event in a line.

@@ -11,11 +11,16 @@ use swim_admin::routes::info::{InfoBody, MemberCounts};
 use swim_admin::routes::members::MemberDetailBody;
 
 use super::{Theme, draw_screen};
+use crate::commands::event_line::EventLine;
 use crate::top::fixtures::{four_members, info, instance, members};
 use crate::top::keys::{Action, Movement};
 use crate::top::state::TopState;
 
 const COLOR: Theme = Theme { color: true };
+
+fn event(time: &str, kind: &str, details: &str) -> EventLine {
+    EventLine::new(Some(time), kind, details.to_owned())
+}
 
 /// Returns the details of a member that was suspected.
 fn details(name: &str) -> MemberDetailBody {
@@ -58,8 +63,8 @@ fn screen(state: &mut TopState, size: (u16, u16)) -> Vec<String> {
 fn wide_screen_shows_columns_and_events() {
     let mut state = four_members();
     state.on_answer(info(12_000, 50), members(&[("n1", "alive"), ("n2", "suspect")]));
-    state.on_event("2026-11-24T12:00:00.123Z  joined     n1  127.0.0.1:1".to_owned());
-    state.on_event("2026-11-24T12:00:01.123Z  suspected  n2  127.0.0.1:1".to_owned());
+    state.on_event(event("2026-11-24T12:00:00.123Z", "joined", "n1  127.0.0.1:1"));
+    state.on_event(event("2026-11-24T12:00:01.123Z", "suspected", "n2  127.0.0.1:1"));
     let shown = screen(&mut state, (120, 20));
     let expected = [
         "TROUBLE: 1 member dead, 1 member suspect",
@@ -144,7 +149,7 @@ fn lost_agent_is_not_shown_as_ok() {
 #[test]
 fn panes_fit_every_screen_size() {
     let mut state = four_members();
-    state.on_event("2026-11-24T12:00:00.123Z  died  n1  127.0.0.1:1".to_owned());
+    state.on_event(event("2026-11-24T12:00:00.123Z", "died", "n1  127.0.0.1:1"));
     state.on_error("refused".to_owned(), Instant::now());
     state.on_instances(&[instance("db", "n1", "passing"), instance("web", "n2", "critical")]);
     for key in [
