@@ -1,5 +1,7 @@
 //! Shares the lookups of the join with the address watch, which so needs none of its own.
 
+use std::collections::HashMap;
+
 use tokio::sync::watch;
 
 use crate::discovery::Lookup;
@@ -29,12 +31,15 @@ impl SeedLookups {
             return;
         }
         self.0.send_modify(|known| {
-            let latest = |seed: &String| {
-                let all = found.iter().chain(&*known).filter(|it| it.seed == *seed);
-                all.min_by_key(|it| it.addresses.is_err()).cloned()
-            };
-            *known =
-                seeds.iter().filter(|it| !it.starts_with("mdns:")).filter_map(latest).collect();
+            let mut latest = HashMap::<&str, &Lookup>::new();
+            for lookup in found.iter().chain(&*known) {
+                let kept = latest.entry(&lookup.seed).or_insert(lookup);
+                if kept.addresses.is_err() && lookup.addresses.is_ok() {
+                    *kept = lookup;
+                }
+            }
+            let seeds = seeds.iter().filter(|it| !it.starts_with("mdns:"));
+            *known = seeds.filter_map(|seed| latest.get(seed.as_str()).copied()).cloned().collect();
         });
     }
 }
