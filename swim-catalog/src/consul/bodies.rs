@@ -17,6 +17,7 @@ use crate::instance::InstanceInfo;
 use crate::service::MAINTENANCE_CHECK;
 use crate::status::Status;
 use crate::tagged_address::TaggedAddress;
+use crate::view::member_versions::fnv1a;
 
 /// Like `json!` for one object, but builds no tree, which takes several times as long as its text.
 macro_rules! object {
@@ -59,9 +60,7 @@ pub(super) fn object(
 
 /// Returns the FNV-1a hash as 32 hexadecimal digits.
 pub(super) fn hash(text: &str) -> String {
-    const PRIME: u128 = 0x0100_0000_0000_0000_0000_013b;
-    let step = |hash: u128, byte| (hash ^ u128::from(byte)).wrapping_mul(PRIME);
-    format!("{:032x}", text.bytes().fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, step))
+    format!("{:032x}", fnv1a(text))
 }
 
 /// Returns an ID in the form of a UUID. Traefik takes members with equal IDs for one.

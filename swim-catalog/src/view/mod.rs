@@ -7,5 +7,6 @@ pub(crate) mod follower;
 pub(crate) mod index;
 mod key;
 pub(crate) mod listing;
+pub(crate) mod member_versions;
 pub(crate) mod selection;
 pub(crate) mod watch;

@@ -6,6 +6,7 @@ mod client_certificates;
 mod consul;
 mod consul_applications;
 mod consul_clients;
+mod consul_indexes;
 mod dns;
 mod doubt;
 mod edits;

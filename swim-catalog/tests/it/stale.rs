@@ -42,12 +42,14 @@ async fn only_answers_about_the_member_are_stale() {
     owner.register(Service::new("db", 5432)).await.unwrap();
     sleep(40 * SECOND).await;
     let (_, index) = ask_consul(asked, "service/db").await;
+    let (_, index_of_node) = ask_consul(asked, "node/n4").await;
 
     faults.block_protocol(Protocol::Tcp, Direction::Both);
     node.kv().set("large", [7; 2_000]).await.unwrap();
     let (is_stale, new) = ask_consul(asked, &format!("service/db?index={index}&wait=20s")).await;
     assert!(is_stale && new != index && is_stale_in_dns(asked, "db"));
     assert!(ask_consul(asked, "node/n4").await.0 && is_stale_in_dns(asked, "unknown"));
+    assert!(ask_consul(asked, "node/n4").await.1 > index_of_node);
     assert_eq!(asked.stale_members(Some("db")), ["n4"]);
 
     assert!(asked.stale_members(Some("web")).is_empty() && !asked.summary().stale);

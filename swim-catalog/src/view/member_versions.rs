@@ -1,0 +1,60 @@
+//! The version at which the answers about each member have last changed.
+//!
+//! Consul's clients name a member in any case or by its ID, which is the hash of its name. So the
+//! versions are stored by hash, and no lookup walks over the members. Names that differ only in case
+//! share a version.
+
+use std::collections::BTreeMap;
+
+#[derive(Debug)]
+pub(crate) struct MemberVersions {
+    listed: BTreeMap<u128, u64>,
+    /// Unlisted members take no memory, so they share the version at which the last one has gone.
+    unlisted: u64,
+    /// The version at which all have last changed.
+    all: u64,
+}
+
+impl MemberVersions {
+    pub(super) fn new(version: u64) -> Self {
+        Self { listed: BTreeMap::new(), unlisted: version, all: version }
+    }
+
+    /// Returns the version of a member, by its name in any case or by its ID.
+    pub(crate) fn get(&self, name: &str) -> u64 {
+        self.listed.get(&key_of(name)).copied().unwrap_or(self.unlisted).max(self.all)
+    }
+
+    pub(super) fn set(&mut self, name: &str, is_listed: bool, version: u64) {
+        // These are one key, unless the name has capitals or looks like an ID.
+        for key in [key_of(name), fnv1a(name)] {
+            if is_listed {
+                self.listed.insert(key, version);
+            } else {
+                self.listed.remove(&key);
+                self.unlisted = version;
+            }
+        }
+    }
+
+    pub(super) fn set_all(&mut self, version: u64) {
+        self.all = version;
+    }
+}
+
+/// Returns the number of an ID, or the hash of any other name in lower case.
+fn key_of(name: &str) -> u128 {
+    const ID_BYTES: usize = 36;
+    if name.len() == ID_BYTES
+        && let Ok(id) = u128::from_str_radix(&name.replace('-', ""), 16)
+    {
+        return id;
+    }
+    fnv1a(&name.to_ascii_lowercase())
+}
+
+pub(crate) fn fnv1a(text: &str) -> u128 {
+    const PRIME: u128 = 0x0100_0000_0000_0000_0000_013b;
+    let step = |hash: u128, byte| (hash ^ u128::from(byte)).wrapping_mul(PRIME);
+    text.bytes().fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, step)
+}
