@@ -72,7 +72,7 @@ pub use view::watch::{Change, InfoChange, Watch};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::consul::routes::declared_rights;
-    pub use crate::local::checks::tls_client;
+    pub use crate::local::checks::{Mistake, tls_client};
     pub use crate::record::find_instance;
     pub use crate::view::listing::{Listing, Listings};
 }

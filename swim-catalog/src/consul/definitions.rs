@@ -176,7 +176,7 @@ fn check(mut fields: Fields) -> Result<Check, Refusal> {
     }
     check.grpc_use_tls = fields.flag("GRPCUseTLS")? && check.grpc.is_some();
     check.tcp_use_tls = fields.flag("TCPUseTLS")? && check.tcp.is_some();
-    if check.can_use_tls() {
+    if check.http.is_some() || check.grpc_use_tls || check.tcp_use_tls {
         check.tls_skip_verify = fields.flag("TLSSkipVerify")?;
         check.tls_server_name = fields.text("TLSServerName")?;
     }

@@ -8,7 +8,7 @@ use swim_transport::internal::boxed;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::local::checks::{Capacity, Check, LastRun, Runner, Verdict};
+use crate::local::checks::{Capacity, CheckLabels, LastRun, Plan, Runner, Verdict};
 use crate::local::storage::Report;
 use crate::status::Status;
 
@@ -20,7 +20,7 @@ pub(crate) type Listener = Box<dyn Fn(Option<Verdict>) + Send + Sync>;
 
 /// One check of a service. It runs from [`start`](Self::start) until it is dropped.
 pub(crate) struct Monitor {
-    pub(crate) check: Arc<Check>,
+    pub(crate) plan: Arc<Plan>,
     health: Mutex<Health>,
     running: OnceLock<(AbortHandle, Listener)>,
 }
@@ -71,12 +71,12 @@ impl Health {
 
 impl Monitor {
     /// Creates a check without a result. It continues from a report that is still valid.
-    pub(crate) fn new(check: &Check, report: Option<Report>) -> Arc<Self> {
-        let mut health = Health::new(Verdict::default(), check.ttl.unwrap_or_default(), false);
-        match (report, check.ttl) {
+    pub(crate) fn new(plan: Plan, report: Option<Report>) -> Arc<Self> {
+        let mut health = Health::new(Verdict::default(), plan.ttl().unwrap_or_default(), false);
+        match (report, plan.ttl()) {
             (None, _) => {
-                health.verdict.status = check.initial_status.unwrap_or(Status::Starting);
-                health.is_borrowed = check.initial_status.is_some();
+                health.verdict.status = plan.timing.initial_status.unwrap_or(Status::Starting);
+                health.is_borrowed = plan.timing.initial_status.is_some();
             }
             (Some(report), _) if !report.status.is_healthy() => {
                 health.verdict = report.verdict();
@@ -91,87 +91,91 @@ impl Monitor {
             // The initial status must not bring back a service that has stopped reporting.
             (Some(report), Some(_)) => health.report = Some(report.expired()),
         }
-        Self::with_health(check, health)
+        Self::with_health(plan, health)
     }
 
-    fn with_health(check: &Check, health: Health) -> Arc<Self> {
+    fn with_health(plan: Plan, health: Health) -> Arc<Self> {
         Arc::new(Self {
-            check: Arc::new(check.clone()),
+            plan: Arc::new(plan),
             health: Mutex::new(health),
             running: OnceLock::new(),
         })
     }
 
     /// Returns the monitors of an edited service. They keep the status of the former ones.
-    pub(crate) fn inherit(checks: &[Check], former: &[Arc<Self>]) -> Vec<Arc<Self>> {
+    pub(crate) fn inherit(plans: Vec<Plan>, former: &[Arc<Self>]) -> Vec<Arc<Self>> {
         // From the most similar former check to any.
-        let relations: [fn(&Check, &Check) -> bool; 5] = [
-            Check::eq,
-            |a, b| a.id.is_some() && a.id == b.id,
-            has_same_target,
+        let relations: [fn(&Plan, &Plan) -> bool; 5] = [
+            Plan::eq,
+            |a, b| a.labels.id.is_some() && a.labels.id == b.labels.id,
+            Plan::has_same_target,
             |a, b| a.kind() == b.kind(),
             |_, _| true,
         ];
         let mut unused: Vec<&Arc<Self>> = former.iter().collect();
         unused.sort_by_key(|monitor| monitor.status().is_healthy());
-        let mut origins = vec![None; checks.len()];
+        let mut origins = vec![None; plans.len()];
         for is_related in relations {
-            for (check, origin) in checks.iter().zip(&mut origins).filter(|it| it.1.is_none()) {
-                let found = unused.iter().position(|old| is_related(&old.check, check));
+            for (plan, origin) in plans.iter().zip(&mut origins).filter(|it| it.1.is_none()) {
+                let found = unused.iter().position(|old| is_related(&old.plan, plan));
                 *origin = found.map(|position| unused.remove(position));
             }
         }
         let passes = former.iter().all(|monitor| monitor.status().is_healthy());
-        let is_another = |old: &Check, new: &Check| old.id.is_some() && old.id != new.id;
-        let monitor = |(check, origin): (&Check, Option<&Arc<Self>>)| match origin {
-            Some(old) if *old.check == *check => Arc::clone(old),
-            Some(old) if check.initial_status.is_some() && is_another(&old.check, check) => {
-                Self::new(check, None)
+        let is_another =
+            |old: &CheckLabels, new: &CheckLabels| old.id.is_some() && old.id != new.id;
+        let monitor = |(plan, origin): (Plan, Option<&Arc<Self>>)| match origin {
+            Some(old) if *old.plan == plan => Arc::clone(old),
+            Some(old)
+                if plan.timing.initial_status.is_some()
+                    && is_another(&old.plan.labels, &plan.labels) =>
+            {
+                Self::new(plan, None)
             }
-            Some(old) if has_same_target(&old.check, check) => old.with_settings_of(check),
-            Some(old) => Self::borrowing(check, old.status()),
-            None if passes && check.initial_status.is_none() => {
-                Self::borrowing(check, Status::Passing)
+            Some(old) if old.plan.has_same_target(&plan) => old.with_settings_of(plan),
+            Some(old) => Self::borrowing(plan, old.status()),
+            None if passes && plan.timing.initial_status.is_none() => {
+                Self::borrowing(plan, Status::Passing)
             }
-            None => Self::new(check, None),
+            None => Self::new(plan, None),
         };
-        checks.iter().zip(origins).map(monitor).collect()
+        plans.into_iter().zip(origins).map(monitor).collect()
     }
 
-    fn with_settings_of(&self, check: &Check) -> Arc<Self> {
+    fn with_settings_of(&self, plan: Plan) -> Arc<Self> {
         let mut health = lock(&self.health).clone();
         // The edited check may no longer show that the output can have a secret.
-        health.verdict.output = self.check.without_secrets(&health.verdict.output).into();
+        health.verdict.output = self.plan.without_secrets(&health.verdict.output).into();
         health.report = health.report.map(|it| self.without_secrets(it));
-        if let (Some(old), Some(new)) = (self.check.ttl, check.ttl) {
+        if let (Some(old), Some(new)) = (self.plan.ttl(), plan.ttl()) {
             // A shorter TTL counts from now, because the service could not know it before.
             let deadline = (health.deadline + new.saturating_sub(old)).min(Instant::now() + new);
             health.set_deadline(deadline, new);
         }
-        Self::with_health(check, health)
+        Self::with_health(plan, health)
     }
 
-    fn borrowing(check: &Check, status: Status) -> Arc<Self> {
+    fn borrowing(plan: Plan, status: Status) -> Arc<Self> {
         let verdict = Verdict { status, output: "no result since the edit".into(), streak: 0 };
-        let mut health = Health::new(verdict, check.ttl.unwrap_or_default(), true);
-        if status == Status::Critical || status.is_healthy() && check.ttl.is_some() {
-            health.renew_report(check.ttl);
+        let mut health = Health::new(verdict, plan.ttl().unwrap_or_default(), true);
+        if status == Status::Critical || status.is_healthy() && plan.ttl().is_some() {
+            health.renew_report(plan.ttl());
         }
-        Self::with_health(check, health)
+        Self::with_health(plan, health)
     }
 
     /// Runs the check on the current runtime, unless it runs already.
     pub(crate) fn start(self: &Arc<Self>, capacity: &Arc<Capacity>, listener: Listener) {
         self.running.get_or_init(|| {
             let monitor = Arc::downgrade(self);
-            let task = match self.check.ttl {
+            let task = match self.plan.ttl() {
                 Some(ttl) => tokio::spawn(boxed(expire(monitor, ttl))),
                 None if capacity.is_offline => tokio::spawn(boxed(async {})),
                 None => {
-                    let (check, last_run) = (Arc::clone(&self.check), lock(&self.health).last_run);
+                    let (plan, last_run) = (Arc::clone(&self.plan), lock(&self.health).last_run);
                     tokio::spawn(boxed(probe(
                         monitor,
-                        Runner::new(check, Arc::clone(capacity), last_run),
+                        Runner::new(plan, Arc::clone(capacity), last_run),
                     )))
                 }
             };
@@ -182,7 +186,8 @@ impl Monitor {
     /// Returns a critical copy that does not run. It keeps the last report for the next start.
     pub(crate) fn stopped(&self, why: &str) -> Arc<Self> {
         let verdict = Verdict { status: Status::Critical, output: why.into(), streak: 0 };
-        Self::with_health(&self.check, Health { verdict, ..lock(&self.health).clone() })
+        let health = Mutex::new(Health { verdict, ..lock(&self.health).clone() });
+        Arc::new(Self { plan: Arc::clone(&self.plan), health, running: OnceLock::new() })
     }
 
     pub(crate) fn status(&self) -> Status {
@@ -201,13 +206,13 @@ impl Monitor {
 
     /// Returns when the service is removed, unless the check recovers.
     pub(crate) fn removal_time(&self) -> Option<Instant> {
-        let (time, health) = (self.check.remove_after?, lock(&self.health));
+        let (time, health) = (self.plan.timing.remove_after?, lock(&self.health));
         (health.verdict.status == Status::Critical).then(|| health.critical_since + time)
     }
 
     /// Gives the service a whole TTL for its next report. The status stays.
     pub(crate) fn restart_ttl(&self) {
-        if let Some(ttl) = self.check.ttl {
+        if let Some(ttl) = self.plan.ttl() {
             lock(&self.health).set_deadline(Instant::now() + ttl, ttl);
         }
     }
@@ -223,7 +228,7 @@ impl Monitor {
     }
 
     fn without_secrets(&self, mut report: Report) -> Report {
-        let shown = self.check.without_secrets(&report.output);
+        let shown = self.plan.without_secrets(&report.output);
         if shown.len() < report.output.len() {
             report.output = shown.into();
         }
@@ -235,7 +240,7 @@ impl Monitor {
         // The report to a stopped check would never expire.
         self.running.get()?;
         self.record(status, output);
-        Some(lock(&self.health).renew_report(self.check.ttl).clone())
+        Some(lock(&self.health).renew_report(self.plan.ttl()).clone())
     }
 
     /// Counts a result. For a TTL check, the time begins anew.
@@ -245,22 +250,22 @@ impl Monitor {
             health.critical_since = Instant::now();
         } else if status.is_healthy() {
             // The service is recovering, so the time begins only when its next result is due.
-            let pause =
-                self.check.ttl.unwrap_or_else(|| self.check.interval() + self.check.timeout());
+            let timing = &self.plan.timing;
+            let pause = self.plan.ttl().unwrap_or_else(|| timing.interval() + timing.timeout());
             health.critical_since = Instant::now() + pause;
         }
         if std::mem::take(&mut health.is_borrowed) && !status.is_healthy() {
             health.verdict = Verdict::default();
         }
-        health.deadline = Instant::now() + self.check.ttl.unwrap_or_default();
-        let has_changed = health.verdict.record(&self.check, status, output);
+        health.deadline = Instant::now() + self.plan.ttl().unwrap_or_default();
+        let has_changed = health.verdict.record(&self.plan.timing, status, output);
         let Verdict { status, streak, .. } = health.verdict;
         let is_stored =
             health.report.as_ref().is_some_and(|it| it.status == status && it.streak == streak);
         if is_stored && !has_changed {
             return;
         }
-        health.renew_report(self.check.ttl);
+        health.renew_report(self.plan.ttl());
         let changed = has_changed.then(|| health.verdict.clone());
         drop(health);
         if let Some((_, listener)) = self.running.get() {
@@ -275,11 +280,6 @@ impl Drop for Monitor {
             task.abort();
         }
     }
-}
-
-fn has_same_target(a: &Check, b: &Check) -> bool {
-    (a.kind(), &a.http, &a.tcp, &a.grpc, &a.command)
-        == (b.kind(), &b.http, &b.tcp, &b.grpc, &b.command)
 }
 
 async fn probe(monitor: Weak<Monitor>, mut runner: Runner) {

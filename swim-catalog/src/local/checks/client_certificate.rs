@@ -21,8 +21,8 @@ pub(super) struct CertificateFiles {
 }
 
 impl CertificateFiles {
-    pub(super) fn of(check: &Check) -> Option<Self> {
-        Some(Self { chain: check.tls_cert_file.clone()?, key: check.tls_key_file.clone()? })
+    pub(super) fn new(chain: Option<PathBuf>, key: Option<PathBuf>) -> Option<Self> {
+        Some(Self { chain: chain?, key: key? })
     }
 
     /// This blocks. The errors show nothing of the files, because other members get them.
@@ -66,8 +66,8 @@ impl Check {
     #[doc(hidden)]
     pub fn client_certificate_problem(&self) -> Option<String> {
         self.validate().ok()?;
-        let (Failure::Failed(why) | Failure::NotRun(why)) =
-            CertificateFiles::of(self)?.read().err()?;
+        let files = CertificateFiles::new(self.tls_cert_file.clone(), self.tls_key_file.clone())?;
+        let (Failure::Failed(why) | Failure::NotRun(why)) = files.read().err()?;
         Some(why)
     }
 }

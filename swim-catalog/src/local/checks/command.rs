@@ -15,6 +15,12 @@ const REST_TIME: Duration = Duration::from_millis(50);
 /// A character takes up to four bytes.
 const KEPT_BYTES: u64 = 4 * MAX_OUTPUT as u64;
 
+#[derive(PartialEq)]
+pub(crate) struct Command {
+    pub(super) text: String,
+    pub(super) warning_exit_codes: Vec<u8>,
+}
+
 /// Returns how the command has ended, and the start of its output.
 pub(super) async fn run(text: &str) -> Result<(ExitStatus, String), Failure> {
     // One pipe keeps the order of the output.

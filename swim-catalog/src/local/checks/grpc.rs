@@ -8,8 +8,9 @@ use percent_encoding::percent_decode;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::request::{Target, server_name};
-use super::{Check, Outcome};
+use super::Outcome;
+use super::request::Endpoint;
+use super::tls::Tls;
 
 /// The name of HTTP/2 in a TLS handshake.
 pub(super) const PROTOCOL: &[u8] = b"h2";
@@ -32,10 +33,12 @@ struct HealthCheckResponse {
 }
 
 /// The call of one check.
-pub(super) struct Call {
-    pub(super) target: Target,
-    /// The name that the server's certificate must have.
-    pub(super) server_name: String,
+#[derive(PartialEq)]
+pub(crate) struct Call {
+    /// The target as it was given.
+    pub(super) text: String,
+    pub(super) endpoint: Endpoint,
+    pub(super) tls: Option<Tls>,
     /// Proxies route by its authority. As in gRPC's own clients, `tls_server_name` replaces that.
     url: String,
     /// Empty for the whole server.
@@ -44,21 +47,19 @@ pub(super) struct Call {
 
 impl Call {
     /// Reads `HOST:PORT` or `HOST:PORT/SERVICE`.
-    pub(super) fn of(check: &Check, text: &str) -> Result<Self, String> {
-        let (address, service) = text.split_once('/').unwrap_or((text, ""));
-        let scheme = if check.grpc_use_tls { "https" } else { "http" };
-        let target = Target::parse(&format!("{scheme}://{address}{METHOD}"));
-        let has_port = |it: &Target| it.uri.port_u16().is_some_and(|port| port != 0);
-        let target = target.filter(|it| has_port(it) && !address.contains(['?', '#']));
-        let target = target.ok_or("a gRPC check needs HOST:PORT or HOST:PORT/SERVICE")?;
-        let name = server_name(check)?;
-        let url = match &name {
+    pub(super) fn parse(text: String, tls: Option<Tls>) -> Result<Self, String> {
+        let (address, service) = text.split_once('/').unwrap_or((&text, ""));
+        let scheme = if tls.is_some() { "https" } else { "http" };
+        let endpoint = Endpoint::parse(&format!("{scheme}://{address}{METHOD}"));
+        let has_port = |it: &Endpoint| it.uri.port_u16().is_some_and(|port| port != 0);
+        let endpoint = endpoint.filter(|it| has_port(it) && !address.contains(['?', '#']));
+        let endpoint = endpoint.ok_or("a gRPC check needs HOST:PORT or HOST:PORT/SERVICE")?;
+        let url = match tls.as_ref().and_then(|it| it.server_name.as_ref()) {
             Some(ipv6) if ipv6.contains(':') => format!("{scheme}://[{ipv6}]{METHOD}"),
             Some(name) => format!("{scheme}://{name}{METHOD}"),
-            None => target.uri.to_string(),
+            None => endpoint.uri.to_string(),
         };
-        let server_name = name.unwrap_or_else(|| target.host.clone());
-        Ok(Self { target, server_name, url, service: service.to_owned() })
+        Ok(Self { service: service.to_owned(), text, endpoint, tls, url })
     }
 
     pub(super) async fn run(&self, stream: impl AsyncRead + AsyncWrite + Unpin) -> Outcome {

@@ -19,7 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::timeout;
 
 use super::request::Request;
-use super::{Check, MAX_OUTPUT, Outcome};
+use super::{MAX_OUTPUT, Outcome};
 
 /// Headers that a response may have.
 const MAX_HEADERS: usize = 1_000;
@@ -58,15 +58,15 @@ impl Response {
 
     /// Returns the result of a check for this host. Secrets are masked if the body repeats them as
     /// they were sent.
-    pub(super) fn outcome(&self, check: &Check) -> Outcome {
+    pub(super) fn outcome(&self, request: &Request) -> Outcome {
         let status = format!("HTTP {}", self.status);
-        if self.status.is_redirection() && check.fail_on_redirect {
+        if self.status.is_redirection() && request.options.fail_on_redirect {
             return Err(status);
         } else if self.passes() {
             return Ok(status);
         }
         let mut body = String::from_utf8_lossy(&self.body).into_owned();
-        for secret in secrets(check) {
+        for secret in secrets(request) {
             body = body.replace(&secret, "***");
         }
         let line = body.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -97,30 +97,30 @@ pub(super) fn without_body(output: &str) -> &str {
 }
 
 /// Returns the parts of the request that may be secrets, the longest first.
-fn secrets(check: &Check) -> Vec<String> {
+fn secrets(request: &Request) -> Vec<String> {
     fn value(pair: &str) -> &str {
         pair.split_once('=').map_or(pair, |(_, value)| value)
     }
     let mut secrets = Vec::new();
-    for (name, text) in &check.headers {
-        if !PUBLIC_HEADERS.iter().any(|public| public.eq_ignore_ascii_case(name)) {
+    for (name, text) in &request.options.headers {
+        if !PUBLIC_HEADERS.contains(&name.as_str())
+            && let Ok(text) = std::str::from_utf8(text.as_bytes())
+        {
             // A token may be repeated without its scheme, and a cookie without its name.
             let words = text.split([' ', '\t', ';', ',']).flat_map(|word| [word, value(word)]);
             secrets.extend(words.filter(|word| word.len() >= MIN_SECRET));
         }
     }
-    if let Some((_, query)) = check.http.as_deref().and_then(|url| url.split_once('?')) {
-        secrets.extend(query.split('&').map(value).filter(|it| it.len() >= MIN_QUERY_SECRET));
-    }
+    let (url, query) = request.text.split_once('?').unwrap_or((&request.text, ""));
+    secrets.extend(query.split('&').map(value).filter(|it| it.len() >= MIN_QUERY_SECRET));
     // Error pages repeat the path, and single values of the body.
-    let paths = check.http.iter().flat_map(|url| url.split('?').take(1));
-    let segments = paths.flat_map(|url| url.split('/').skip(3));
+    let segments = url.split('/').skip(3);
     secrets.extend(segments.filter(|it| it.len() >= MIN_PATH_SECRET));
-    let words = check.body.iter().flat_map(|body| body.split(['"', '&', '=', ' ', '\n']));
-    secrets.extend(words.chain(check.body.as_deref()).filter(|it| it.len() >= MIN_QUERY_SECRET));
+    let body = request.options.body.as_deref().unwrap_or_default();
+    let words = body.split(['"', '&', '=', ' ', '\n']);
+    secrets.extend(words.chain([body]).filter(|it| it.len() >= MIN_QUERY_SECRET));
     // A number in JSON has no quotes.
-    let numbers =
-        check.body.iter().flat_map(|body| body.split(|it: char| !it.is_ascii_digit() && it != '.'));
+    let numbers = body.split(|it: char| !it.is_ascii_digit() && it != '.');
     secrets.extend(numbers.filter(|it| it.len() >= MIN_QUERY_SECRET));
     // Servers differ in whether a plus sign stands for a space.
     let forms = |it: &str| [it.to_owned(), decode(it), decode(&it.replace('+', "%2B"))];
@@ -229,20 +229,23 @@ mod tests {
 
     use super::*;
 
+    fn request(url: &str) -> Request {
+        Request::parse(url.to_owned(), Default::default(), Default::default()).unwrap()
+    }
+
     #[tokio::test]
     async fn response_may_precede_the_request() {
         let ((client, mut server), mut response) = (duplex(1_000), None);
         server.write_all(b"HTTP/1.1 204 X\r\n\r\n").await.unwrap();
-        let request = Request::of(&Check::default(), "http://a/").unwrap();
+        let request = request("http://a/");
         assert_eq!(exchange(client, &request, &mut response).await, Ok(()));
         assert_eq!(response.unwrap().status, 204);
     }
 
     #[test]
     fn tokens_in_path_and_body_are_secrets() {
-        let http = Some("http://a/health/0123456789abcdef".to_owned());
-        let check =
-            Check { http, body: Some(r#"{"key":"fedcba9876"}"#.into()), ..Check::default() };
-        assert_eq!(secrets(&check)[1..], ["0123456789abcdef", "fedcba9876"]);
+        let mut request = request("http://a/health/0123456789abcdef");
+        request.options.body = Some(r#"{"key":"fedcba9876"}"#.into());
+        assert_eq!(secrets(&request)[1..], ["0123456789abcdef", "fedcba9876"]);
     }
 }

@@ -1,6 +1,7 @@
 //! Health checks: their settings, their schedule, and the thresholds against flapping.
 //!
-//! A new kind needs a field of [`Check`], a line in `Check::kinds`, and a branch in `Probe::run`.
+//! [`Check`] is the released form for JSON and TOML. `parse.rs` turns it into a [`Plan`], and the
+//! code that runs checks reads only that.
 
 mod authorities;
 mod blocking;
@@ -12,13 +13,15 @@ mod failure;
 mod grpc;
 mod http;
 mod lookups;
+mod parse;
+mod plan;
 mod probe;
 mod request;
 mod schedule;
 mod slots;
+mod tcp;
 mod tls;
 mod tls_files;
-mod validation;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -34,6 +37,8 @@ pub(crate) use capacity::Capacity;
 #[cfg(test)]
 pub(crate) use failure::Failure;
 pub(crate) use lookups::{Lookups, Name as Lookup};
+pub use parse::Mistake;
+pub(crate) use plan::{CheckLabels, Plan, Timing};
 use probe::Probe;
 pub(crate) use schedule::LastRun;
 use schedule::Schedule;
@@ -281,33 +286,14 @@ impl Check {
         Self { ttl: Some(time), ..Self::default() }
     }
 
-    fn kinds(&self) -> impl Iterator<Item = &'static str> {
-        let kinds = [
-            self.http.as_ref().map(|_| "http"),
-            self.tcp.as_ref().map(|_| "tcp"),
-            self.grpc.as_ref().map(|_| "grpc"),
-            self.ttl.map(|_| "ttl"),
-            self.command.as_ref().map(|_| "command"),
-        ];
-        kinds.into_iter().flatten()
-    }
-
-    pub(crate) fn kind(&self) -> &'static str {
-        self.kinds().next().unwrap_or_default()
-    }
-
     /// Returns the bytes that count towards the limit of all added checks.
     pub(crate) fn size(&self) -> usize {
         let text = serde_json::to_vec(self).map_or(0, |json| json.len());
         text + CHECK_OVERHEAD + HEADER_OVERHEAD * self.headers.len()
     }
 
-    /// Returns true if the settings of TLS apply. A redirect can take any HTTP check to `https`.
-    pub(crate) fn can_use_tls(&self) -> bool {
-        self.http.is_some() || self.grpc_use_tls || self.tcp_use_tls
-    }
-
-    /// Names the setting that acts with the agent's own rights, and so is not for clients.
+    /// Names the setting that acts with the agent's own rights, and so is not for clients. They
+    /// get this error first, so it reads a check that may be invalid.
     pub(crate) fn privilege(&self) -> Option<&'static str> {
         if self.command.is_some() {
             Some("a command")
@@ -317,25 +303,17 @@ impl Check {
             None
         }
     }
-
-    /// Returns an output without the response, if the request may have a secret. A response can
-    /// repeat that secret in any encoding.
-    pub(crate) fn without_secrets<'a>(&self, output: &'a str) -> &'a str {
-        let has_query = self.http.as_ref().is_some_and(|url| url.contains('?'));
-        let may_send_secret = has_query || !self.headers.is_empty() || self.body.is_some();
-        if may_send_secret { http::without_body(output) } else { output }
-    }
 }
 
 /// Runs one check by HTTP, TCP, gRPC or command again and again.
 pub(crate) struct Runner {
-    check: Arc<Check>,
+    plan: Arc<Plan>,
     schedule: Schedule<Probe>,
 }
 
 impl Runner {
-    pub(crate) fn new(check: Arc<Check>, capacity: Arc<Capacity>, last: LastRun) -> Self {
-        Self { check, schedule: Schedule::new(Arc::clone(&capacity), Probe::new(capacity), last) }
+    pub(crate) fn new(plan: Arc<Plan>, capacity: Arc<Capacity>, last: LastRun) -> Self {
+        Self { plan, schedule: Schedule::new(Arc::clone(&capacity), Probe::new(capacity), last) }
     }
 
     pub(crate) fn last_run(&self) -> LastRun {
@@ -344,7 +322,7 @@ impl Runner {
 
     /// Waits for the next result, and returns its status and its text.
     pub(crate) async fn next(&mut self) -> (Status, String) {
-        let outcome = self.schedule.next(&self.check).await;
+        let outcome = self.schedule.next(&self.plan).await;
         let is_warning = std::mem::take(&mut self.schedule.runs.is_warning);
         match outcome {
             Ok(text) | Err(text) if is_warning => (Status::Warning, text),
@@ -377,10 +355,10 @@ impl Default for Verdict {
 
 impl Verdict {
     /// Counts a result. Returns true if the status has changed.
-    pub(crate) fn record(&mut self, check: &Check, status: Status, output: &str) -> bool {
+    pub(crate) fn record(&mut self, timing: &Timing, status: Status, output: &str) -> bool {
         let needed = match (self.status.is_healthy(), status.is_healthy()) {
-            (false, true) => check.successes,
-            (true, false) => check.failures,
+            (false, true) => timing.successes,
+            (true, false) => timing.failures,
             // The thresholds protect clients, and these changes do not concern them.
             _ => None,
         };
@@ -393,7 +371,7 @@ impl Verdict {
         if self.streak >= needed.unwrap_or(1) {
             (self.status, self.streak) = (status, 0);
         } else if before == Status::Passing
-            && check.failures_before_warning.is_some_and(|count| self.streak >= count)
+            && timing.failures_before_warning.is_some_and(|count| self.streak >= count)
         {
             self.status = Status::Warning;
         }
@@ -405,11 +383,11 @@ impl Verdict {
 mod tests {
     use super::*;
 
-    fn statuses(check: &Check, results: &str) -> String {
+    fn statuses(timing: &Timing, results: &str) -> String {
         let mut verdict = Verdict::default();
         let statuses = results.chars().map(|result| {
             let status = if result == '+' { Status::Passing } else { Status::Critical };
-            verdict.record(check, status, "");
+            verdict.record(timing, status, "");
             &verdict.status.as_str()[..1]
         });
         statuses.collect()
@@ -417,14 +395,14 @@ mod tests {
 
     #[test]
     fn status_changes_only_after_results_in_a_row() {
-        let check = Check { successes: Some(2), failures: Some(3), ..Check::default() };
-        assert_eq!(statuses(&check, "+-++--+---+-++"), "sccppppppccccp");
+        let timing = Timing { successes: Some(2), failures: Some(3), ..Timing::default() };
+        assert_eq!(statuses(&timing, "+-++--+---+-++"), "sccppppppccccp");
     }
 
     #[test]
     fn warning_precedes_the_failure() {
-        let check =
-            Check { failures_before_warning: Some(2), failures: Some(4), ..Check::default() };
-        assert_eq!(statuses(&check, "+--+-----+"), "ppwppwwccp");
+        let timing =
+            Timing { failures_before_warning: Some(2), failures: Some(4), ..Timing::default() };
+        assert_eq!(statuses(&timing, "+--+-----+"), "ppwppwwccp");
     }
 }

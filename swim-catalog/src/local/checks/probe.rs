@@ -1,5 +1,6 @@
 //! One run of a check by HTTP, TCP, gRPC or command, step by step.
 
+use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,16 +11,18 @@ use tokio_rustls::rustls::sign::CertifiedKey;
 
 use super::capacity::Capacity;
 use super::client_certificate::CertificateFiles;
+use super::command::{self, Command};
 use super::connect::connect;
 use super::failure::Failure;
 use super::grpc::{self, Call};
 use super::http::{self, Response};
 use super::lookups::Name;
-use super::request::{Request, Target};
+use super::plan::{Plan, Target};
+use super::request::{Endpoint, Request};
 use super::schedule::Run;
-use super::tls::{self, Credentials, Trusted};
+use super::tcp::Tcp;
+use super::tls::{self, Credentials, Tls, Trusted};
 use super::tls_files::Source;
-use super::{Check, command};
 
 const MAX_REDIRECTS: usize = 10;
 /// Longest time for which a TCP check waits whether the server refuses its certificate.
@@ -36,7 +39,6 @@ enum Step {
 pub(super) struct Probe {
     capacity: Arc<Capacity>,
     step: Step,
-    request: Option<Box<Request>>,
     addresses: Vec<SocketAddr>,
     trusted: Option<Arc<Trusted>>,
     certificate: Option<Arc<CertifiedKey>>,
@@ -51,46 +53,40 @@ pub(super) struct Probe {
 }
 
 impl Run for Probe {
-    async fn prepare(&mut self, check: &Check) -> Result<(), Failure> {
-        self.request = match &check.http {
-            Some(url) => Some(Box::new(Request::of(check, url).map_err(Failure::Failed)?)),
-            None => None,
-        };
-        if let Some(target) = self.request.as_ref().map(|request| request.target.clone()) {
-            self.prepare_request(check, &target).await
-        } else if let Some(target) = &check.grpc {
-            let call = Box::new(Call::of(check, target).map_err(Failure::Failed)?);
-            self.prepare_request(check, &call.target).await
-        } else if let Some((host, port)) = check.tcp.as_deref().and_then(split_address) {
-            if check.tcp_use_tls {
-                self.load_certificates(check).await?;
+    async fn prepare(&mut self, plan: &Plan) -> Result<(), Failure> {
+        match &plan.target {
+            Target::Http(request) => self.prepare_request(request).await,
+            Target::Tcp(tcp) => {
+                self.prepare_connection(&tcp.host, tcp.port, tcp.tls.as_ref()).await
             }
-            self.resolve(host, port).await
-        } else {
-            Ok(())
+            Target::Grpc(call) => {
+                let Endpoint { host, port, .. } = &call.endpoint;
+                self.prepare_connection(host, *port, call.tls.as_ref()).await
+            }
+            Target::Command(_) | Target::Ttl(_) => Ok(()),
         }
     }
 
-    async fn run(&mut self, check: &Check) -> Result<String, Failure> {
+    async fn run(&mut self, plan: &Plan) -> Result<String, Failure> {
         self.step = Step::Service;
-        if let Some(request) = self.request.take() {
-            self.run_http(check, *request).await
-        } else if let Some(command) = &check.command {
-            self.run_command(check, command).await
-        } else if let Some(target) = &check.grpc {
-            // Other checks do not need the memory for HTTP/2.
-            Box::pin(self.run_grpc(check, target)).await
-        } else if check.tcp_use_tls {
-            Box::pin(self.run_handshake(check)).await
-        } else {
-            connect(&self.addresses).await.map(|_| "connected".to_owned())
+        // The boxes spare other checks the memory for TLS and HTTP/2.
+        match &plan.target {
+            Target::Http(request) => self.run_http(request).await,
+            Target::Tcp(tcp) => match &tcp.tls {
+                Some(tls) => Box::pin(self.run_handshake(tcp, tls, plan.timing.timeout())).await,
+                None => connect(&self.addresses).await.map(|_| "connected".to_owned()),
+            },
+            Target::Grpc(call) => Box::pin(self.run_grpc(call)).await,
+            Target::Command(command) => self.run_command(command).await,
+            Target::Ttl(_) => unreachable!("a TTL check only receives reports"),
         }
     }
 
-    fn early_result(&mut self, check: &Check) -> Option<Result<String, Failure>> {
+    fn early_result(&mut self, plan: &Plan) -> Option<Result<String, Failure>> {
+        let Target::Http(request) = &plan.target else { return None };
         let response = self.response.take()?;
-        let is_final = !check.follow_redirects || response.location.is_none();
-        is_final.then(|| self.conclude(check, &response))
+        let is_final = !request.options.follow_redirects || response.location.is_none();
+        is_final.then(|| self.conclude(request, &response))
     }
 
     fn timeout_failure(&self, limit: Duration) -> Failure {
@@ -114,7 +110,6 @@ impl Probe {
         Self {
             capacity,
             step: Step::Service,
-            request: None,
             addresses: Vec::new(),
             trusted: None,
             certificate: None,
@@ -126,25 +121,35 @@ impl Probe {
         }
     }
 
-    fn conclude(&mut self, check: &Check, response: &Response) -> Result<String, Failure> {
-        self.is_warning = check.warning_statuses.contains(&response.status.as_u16());
-        response.outcome(check).map_err(Failure::Failed)
+    fn conclude(&mut self, first: &Request, response: &Response) -> Result<String, Failure> {
+        self.is_warning = first.options.warning_statuses.contains(&response.status.as_u16());
+        response.outcome(first).map_err(Failure::Failed)
     }
 
-    async fn prepare_request(&mut self, check: &Check, target: &Target) -> Result<(), Failure> {
-        if target.is_https {
-            self.load_certificates(check).await?;
+    async fn prepare_request(&mut self, request: &Request) -> Result<(), Failure> {
+        let Endpoint { host, port, is_https, .. } = &request.endpoint;
+        self.prepare_connection(host, *port, is_https.then_some(&request.tls)).await
+    }
+
+    async fn prepare_connection(
+        &mut self,
+        host: &str,
+        port: u16,
+        tls: Option<&Tls>,
+    ) -> Result<(), Failure> {
+        if let Some(tls) = tls {
+            self.load_certificates(tls).await?;
         }
-        self.resolve(&target.host, target.port).await
+        self.resolve(host, port).await
     }
 
-    async fn load_certificates(&mut self, check: &Check) -> Result<(), Failure> {
+    async fn load_certificates(&mut self, tls: &Tls) -> Result<(), Failure> {
         self.step = Step::Certificates;
-        if !check.tls_skip_verify {
-            let source = self.capacity.authorities.start(check.tls_ca_file.as_deref());
+        if !tls.skip_verify {
+            let source = self.capacity.authorities.start(tls.ca_file.as_deref());
             self.trusted = Some(self.authorities.insert(source).contents().await?);
         }
-        if let Some(files) = CertificateFiles::of(check) {
+        if let Some(files) = tls.certificate.clone() {
             let source = self.capacity.certificates.start(files, CertificateFiles::read);
             self.certificate = match source.contents().await {
                 // A renewal replaces one file after the other, and must not fail a healthy service.
@@ -172,10 +177,10 @@ impl Probe {
         Ok(())
     }
 
-    async fn run_command(&mut self, check: &Check, command: &str) -> Result<String, Failure> {
-        let (status, output) = command::run(command).await?;
+    async fn run_command(&mut self, command: &Command) -> Result<String, Failure> {
+        let (status, output) = command::run(&command.text).await?;
         let is_code = |code: &u8| status.code() == Some(i32::from(*code));
-        self.is_warning = check.warning_exit_codes.iter().any(is_code);
+        self.is_warning = command.warning_exit_codes.iter().any(is_code);
         if status.success() {
             Ok(output)
         } else {
@@ -183,28 +188,30 @@ impl Probe {
         }
     }
 
-    async fn run_grpc(&mut self, check: &Check, target: &str) -> Result<String, Failure> {
-        let call = Call::of(check, target).map_err(Failure::Failed)?;
-        let credentials = self.take_credentials(check);
+    async fn run_grpc(&mut self, call: &Call) -> Result<String, Failure> {
+        let Some(tls) = &call.tls else {
+            return call.run(connect(&self.addresses).await?).await.map_err(Failure::Failed);
+        };
+        let (name, credentials) = (tls.name_of(&call.endpoint.host), self.take_credentials(tls));
         let stream = connect(&self.addresses).await?;
-        if !check.grpc_use_tls {
-            return call.run(stream).await.map_err(Failure::Failed);
-        }
-        let stream = tls::connect(stream, &call.server_name, credentials, &[grpc::PROTOCOL]).await;
+        let stream = tls::connect(stream, name, credentials, &[grpc::PROTOCOL]).await;
         let stream = stream.map_err(|why| Failure::Failed(format!("TLS: {why}")))?;
         call.run(stream).await.map_err(Failure::Failed)
     }
 
-    async fn run_handshake(&mut self, check: &Check) -> Result<String, Failure> {
-        let (host, _) = check.tcp.as_deref().and_then(split_address).unwrap_or_default();
-        let name = check.tls_server_name.as_deref().unwrap_or(host);
-        let credentials = self.take_credentials(check);
+    async fn run_handshake(
+        &mut self,
+        tcp: &Tcp,
+        tls: &Tls,
+        limit: Duration,
+    ) -> Result<String, Failure> {
+        let (name, credentials) = (tls.name_of(&tcp.host), self.take_credentials(tls));
         let stream = tls::connect(connect(&self.addresses).await?, name, credentials, &[]).await;
         let mut stream = stream.map_err(|why| Failure::Failed(format!("TLS: {why}")))?;
         // Servers log an error if a client closes without notice.
         let _ = stream.shutdown().await;
-        let limit = REFUSAL_TIME.min(check.timeout() / 2);
-        if check.tls_cert_file.is_some()
+        let limit = REFUSAL_TIME.min(limit / 2);
+        if tls.certificate.is_some()
             && let Ok(Some(alert)) = timeout(limit, tls::read_alert(&mut stream)).await
         {
             return Err(Failure::Failed(format!("TLS: {alert}")));
@@ -213,39 +220,41 @@ impl Probe {
     }
 
     /// A check that rests must not keep old certificates in memory.
-    fn take_credentials(&mut self, check: &Check) -> Credentials {
+    fn take_credentials(&mut self, tls: &Tls) -> Credentials {
         let trusted = self.trusted.take().unwrap_or_default();
-        let trusted = (!check.tls_skip_verify).then_some(trusted);
+        let trusted = (!tls.skip_verify).then_some(trusted);
         Credentials { trusted, certificate: self.certificate.take() }
     }
 
-    async fn run_http(&mut self, check: &Check, mut request: Request) -> Result<String, Failure> {
+    async fn run_http(&mut self, first: &Request) -> Result<String, Failure> {
+        let (mut request, follows) = (Cow::Borrowed(first), first.options.follow_redirects);
         for redirects in 0..=MAX_REDIRECTS {
             if redirects > 0 {
-                self.prepare_request(check, &request.target).await?;
+                self.prepare_request(&request).await?;
             }
-            let response = self.send(check, &request).await?;
-            let Some(location) = response.location.as_ref().filter(|_| check.follow_redirects)
-            else {
-                return self.conclude(check, &response);
+            let response = self.send(&request).await?;
+            let Some(location) = response.location.as_ref().filter(|_| follows) else {
+                return self.conclude(first, &response);
             };
             let invalid = || Failure::Failed(format!("HTTP {} to an invalid URL", response.status));
-            request = request.redirect(response.status, location).ok_or_else(invalid)?;
+            let next = request.into_owned().redirect(response.status, location);
+            request = Cow::Owned(next.ok_or_else(invalid)?);
         }
         Err(Failure::Failed(format!("more than {MAX_REDIRECTS} redirects")))
     }
 
-    async fn send(&mut self, check: &Check, request: &Request) -> Result<Response, Failure> {
+    async fn send(&mut self, request: &Request) -> Result<Response, Failure> {
         self.step = Step::Service;
-        let mut credentials = self.take_credentials(check);
+        let mut credentials = self.take_credentials(&request.tls);
         if request.has_left_server {
             credentials.certificate = None;
         }
         let stream = connect(&self.addresses).await?;
-        let sent = if request.target.is_https {
+        let sent = if request.endpoint.is_https {
             // Other checks do not need the memory for TLS.
             Box::pin(async {
-                let stream = tls::connect(stream, request.server_name(), credentials, &[]).await;
+                let name = request.tls.name_of(&request.endpoint.host);
+                let stream = tls::connect(stream, name, credentials, &[]).await;
                 let stream = stream.map_err(|why| format!("TLS: {why}"))?;
                 http::exchange(stream, request, &mut self.response).await
             })
@@ -255,11 +264,4 @@ impl Probe {
         };
         self.response.take().ok_or_else(|| Failure::Failed(sent.err().unwrap_or_default()))
     }
-}
-
-/// Returns the parts of `HOST:PORT`.
-pub(super) fn split_address(text: &str) -> Option<(&str, u16)> {
-    let (host, port) = text.rsplit_once(':')?;
-    let port = port.parse().ok().filter(|port| *port > 0)?;
-    (!host.is_empty() && !host.contains('/')).then(|| (host.trim_matches(['[', ']']), port))
 }

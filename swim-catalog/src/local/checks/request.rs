@@ -1,14 +1,15 @@
 //! The request of an HTTP check: its URL, method, headers and body, and how a redirect changes them.
 
+use std::collections::BTreeMap;
+
 use hyper::header::{
     ACCEPT, CONNECTION, CONTENT_LENGTH, HOST, HeaderName, HeaderValue, TRANSFER_ENCODING, UPGRADE,
     USER_AGENT,
 };
-use hyper::{HeaderMap, Method, StatusCode, Uri};
-use tokio_rustls::rustls::pki_types::ServerName;
+use hyper::{Method, StatusCode, Uri};
 use url::Url;
 
-use super::Check;
+use super::tls::Tls;
 
 pub(super) const MAX_HEADERS: usize = 32;
 /// Maximum bytes of all names and values.
@@ -17,15 +18,15 @@ pub(super) const MAX_METHOD: usize = 32;
 pub(super) const MAX_BODY: usize = 8_192;
 
 /// The parts of a URL.
-#[derive(Clone)]
-pub(super) struct Target {
+#[derive(Clone, PartialEq)]
+pub(super) struct Endpoint {
     pub(super) uri: Uri,
     pub(super) host: String,
     pub(super) port: u16,
     pub(super) is_https: bool,
 }
 
-impl Target {
+impl Endpoint {
     pub(super) fn parse(url: &str) -> Option<Self> {
         let uri: Uri = url.parse().ok()?;
         let (is_https, default_port) = match uri.scheme_str()? {
@@ -41,121 +42,131 @@ impl Target {
     }
 }
 
+/// The settings that only an HTTP check has.
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct HttpOptions {
+    pub(super) method: Method,
+    pub(super) headers: Vec<(HeaderName, HeaderValue)>,
+    pub(super) body: Option<String>,
+    pub(super) follow_redirects: bool,
+    pub(super) fail_on_redirect: bool,
+    pub(super) warning_statuses: Vec<u16>,
+}
+
 /// One request of a run.
-pub(super) struct Request {
-    pub(super) target: Target,
-    method: Method,
-    /// The headers of the check.
-    headers: HeaderMap,
-    body: String,
-    server_name: Option<String>,
+#[derive(Clone, PartialEq)]
+pub(crate) struct Request {
+    /// The URL of the check as it was given.
+    pub(super) text: String,
+    pub(super) endpoint: Endpoint,
+    pub(super) options: HttpOptions,
+    pub(super) tls: Tls,
     /// Whether a redirect has led to another server, which must not get the client certificate.
     pub(super) has_left_server: bool,
 }
 
 impl Request {
-    /// Returns the first request of a check. The errors show no values, which may be secrets.
-    pub(super) fn of(check: &Check, url: &str) -> Result<Self, String> {
+    /// Returns the first request of a check.
+    pub(super) fn parse(url: String, options: HttpOptions, tls: Tls) -> Result<Self, String> {
         let why = if url.contains([' ', '"', '<', '>', '`']) {
             "the URL of a check must percent-encode spaces, quotes, < and >, as in %20"
         } else {
             "an HTTP check needs a URL such as http://127.0.0.1:8080/health, without a user"
         };
-        let target = Target::parse(url).ok_or(why)?;
-        let method = check.method.as_deref().map_or(Some(Method::GET), parse_method);
-        let method = method.ok_or("expected a method in capital letters, such as HEAD or POST")?;
-        let bytes: usize = check.headers.iter().map(|(name, value)| name.len() + value.len()).sum();
-        if check.headers.len() > MAX_HEADERS || bytes > MAX_HEADER_BYTES {
-            return Err(format!(
-                "a check has at most {MAX_HEADERS} headers, with {MAX_HEADER_BYTES} bytes in all"
-            ));
-        }
-        let mut headers = HeaderMap::new();
-        for (name, value) in &check.headers {
-            let name = HeaderName::try_from(name)
-                .map_err(|_| "the name of a header has letters, digits and hyphens")?;
-            // Each request has this one anyway.
-            if name == CONNECTION && value.eq_ignore_ascii_case("close") {
-                continue;
-            }
-            if [CONNECTION, CONTENT_LENGTH, TRANSFER_ENCODING, UPGRADE].contains(&name) {
-                return Err(format!("a check cannot set the header {name}"));
-            }
-            let value = HeaderValue::try_from(value)
-                .map_err(|_| format!("the header {name} has a control character"))?;
-            if headers.insert(&name, value).is_some() {
-                return Err(format!("the header {name} is set twice"));
-            }
-        }
-        let body = check.body.clone().unwrap_or_default();
-        if body.len() > MAX_BODY {
-            return Err(format!("the body of a check has at most {MAX_BODY} bytes"));
-        }
-        let server_name = server_name(check)?;
-        Ok(Self { target, method, headers, body, server_name, has_left_server: false })
+        let endpoint = Endpoint::parse(&url).ok_or(why)?;
+        Ok(Self { text: url, endpoint, options, tls, has_left_server: false })
     }
 
-    /// Returns the name that the server's certificate must have.
-    pub(super) fn server_name(&self) -> &str {
-        self.server_name.as_deref().unwrap_or(&self.target.host)
+    /// A redirect can take any request to `https`.
+    pub(super) fn can_use_tls(&self) -> bool {
+        self.endpoint.is_https || self.options.follow_redirects
+    }
+
+    pub(super) fn may_have_secret(&self) -> bool {
+        self.text.contains('?') || !self.options.headers.is_empty() || self.options.body.is_some()
     }
 
     pub(super) fn message(&self) -> Result<hyper::Request<String>, hyper::http::Error> {
-        let uri = &self.target.uri;
+        let uri = &self.endpoint.uri;
         let query = uri.query().map_or(String::new(), |query| format!("?{query}"));
         let mut message = hyper::Request::builder()
-            .method(&self.method)
+            .method(&self.options.method)
             .uri(format!("{}{query}", uri.path()))
             .header(HOST, uri.authority().map_or("", |authority| authority.as_str()))
             .header(USER_AGENT, "swim-check")
             .header(ACCEPT, "*/*")
             .header(CONNECTION, "close");
+        let body = self.options.body.clone().unwrap_or_default();
         // Some servers answer these with 411 otherwise.
-        if [Method::POST, Method::PUT, Method::PATCH].contains(&self.method) {
-            message = message.header(CONTENT_LENGTH, self.body.len());
+        if [Method::POST, Method::PUT, Method::PATCH].contains(&self.options.method) {
+            message = message.header(CONTENT_LENGTH, body.len());
         }
-        let mut message = message.body(self.body.clone())?;
-        message.headers_mut().extend(self.headers.clone());
+        let mut message = message.body(body)?;
+        for (name, value) in self.options.headers.iter().filter(|it| it.0 != CONNECTION) {
+            message.headers_mut().insert(name, value.clone());
+        }
         Ok(message)
     }
 
     /// Returns the request that follows a redirect, as in a browser. The headers and the body go to
     /// no other server, because they may be secrets.
     pub(super) fn redirect(mut self, status: StatusCode, location: &str) -> Option<Self> {
-        let url = Url::parse(&self.target.uri.to_string()).ok()?.join(location).ok()?;
-        let (old, new) = (self.target, Target::parse(url.as_str())?);
+        let url = Url::parse(&self.endpoint.uri.to_string()).ok()?.join(location).ok()?;
+        let (old, new) = (self.endpoint, Endpoint::parse(url.as_str())?);
         let is_same_port = (old.is_https, old.port) == (new.is_https, new.port);
         let is_upgrade = (old.is_https, old.port, new.is_https, new.port) == (false, 80, true, 443);
         if !old.host.eq_ignore_ascii_case(&new.host) || !is_same_port && !is_upgrade {
             self.has_left_server = true;
-            self.headers.clear();
-            self.body.clear();
+            self.options.headers.clear();
+            self.options.body = None;
         }
         if !old.host.eq_ignore_ascii_case(&new.host) {
-            self.server_name = None;
+            self.tls.server_name = None;
         }
         let method = match status.as_u16() {
-            301 | 302 if self.method == Method::POST => Method::GET,
-            303 if self.method != Method::HEAD => Method::GET,
-            _ => self.method.clone(),
+            301 | 302 if self.options.method == Method::POST => Method::GET,
+            303 if self.options.method != Method::HEAD => Method::GET,
+            _ => self.options.method.clone(),
         };
-        if method != self.method {
-            self.body.clear();
+        if method != self.options.method {
+            self.options.body = None;
         }
-        Some(Self { target: new, method, ..self })
+        self.options.method = method;
+        Some(Self { endpoint: new, ..self })
     }
 }
 
-/// Returns the name that a check has set for the certificate.
-pub(super) fn server_name(check: &Check) -> Result<Option<String>, String> {
-    if check.tls_server_name.as_deref().is_some_and(|name| ServerName::try_from(name).is_err()) {
-        return Err("tls_server_name is a host name or an IP address".to_owned());
+pub(super) fn parse_headers(
+    texts: &BTreeMap<String, String>,
+) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
+    let bytes: usize = texts.iter().map(|(name, value)| name.len() + value.len()).sum();
+    if texts.len() > MAX_HEADERS || bytes > MAX_HEADER_BYTES {
+        return Err(format!(
+            "a check has at most {MAX_HEADERS} headers, with {MAX_HEADER_BYTES} bytes in all"
+        ));
     }
-    Ok(check.tls_server_name.clone())
+    let mut headers: Vec<(HeaderName, _)> = Vec::with_capacity(texts.len());
+    for (name, value) in texts {
+        let name = HeaderName::try_from(name)
+            .map_err(|_| "the name of a header has letters, digits and hyphens")?;
+        // Each request has this one anyway.
+        let is_close = name == CONNECTION && value.eq_ignore_ascii_case("close");
+        if !is_close && [CONNECTION, CONTENT_LENGTH, TRANSFER_ENCODING, UPGRADE].contains(&name) {
+            return Err(format!("a check cannot set the header {name}"));
+        }
+        let value = HeaderValue::try_from(value)
+            .map_err(|_| format!("the header {name} has a control character"))?;
+        if !is_close && headers.iter().any(|it| it.0 == name) {
+            return Err(format!("the header {name} is set twice"));
+        }
+        headers.push((name, value));
+    }
+    Ok(headers)
 }
 
-fn parse_method(text: &str) -> Option<Method> {
+pub(super) fn parse_method(text: &str) -> Result<Method, String> {
     let is_word = text.len() <= MAX_METHOD && text.bytes().all(|byte| byte.is_ascii_uppercase());
     // CONNECT asks for a tunnel, and has no path.
-    text.parse().ok().filter(|method| is_word && method != Method::CONNECT)
+    let method = text.parse::<Method>().ok().filter(|it| is_word && it != Method::CONNECT);
+    method.ok_or_else(|| "expected a method in capital letters, such as HEAD or POST".to_owned())
 }

@@ -1,6 +1,7 @@
 //! The TLS client of checks, and the server certificates that it accepts.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use tokio::io::AsyncReadExt as _;
@@ -22,6 +23,24 @@ use tokio_rustls::rustls::{
     SignatureScheme,
 };
 use x509_parser::parse_x509_certificate;
+
+use super::client_certificate::CertificateFiles;
+
+/// The settings of TLS in a check.
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct Tls {
+    pub(super) skip_verify: bool,
+    pub(super) ca_file: Option<PathBuf>,
+    pub(super) server_name: Option<String>,
+    pub(super) certificate: Option<CertificateFiles>,
+}
+
+impl Tls {
+    /// Returns the name that the certificate of this host must have.
+    pub(super) fn name_of<'a>(&'a self, host: &'a str) -> &'a str {
+        self.server_name.as_deref().unwrap_or(host)
+    }
+}
 
 /// Certificates that are trusted as authorities, and as those of servers.
 #[derive(Debug)]

@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::Outcome;
 use super::capacity::{Capacity, NotRunMark};
 use super::failure::Failure;
+use super::plan::Plan;
 use super::slots::{Rank, Slot};
-use super::{Check, Outcome};
 
-const DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Intervals for which a check that cannot run keeps its status.
 const KEPT_INTERVALS: u32 = 4;
 /// Least time for which it does so.
@@ -25,26 +24,16 @@ const OVERDUE_TIME: Duration = Duration::from_millis(250);
 const MAX_TIMER_DELAY: Duration = Duration::from_millis(250);
 const NO_SLOT: &str = "too many checks run at once for the limit of open files";
 
-impl Check {
-    pub(crate) fn interval(&self) -> Duration {
-        self.interval.unwrap_or(DEFAULT_INTERVAL)
-    }
-
-    pub(crate) fn timeout(&self) -> Duration {
-        self.timeout.unwrap_or(self.interval().min(DEFAULT_TIMEOUT))
-    }
-}
-
 /// The work of a check.
 pub(super) trait Run {
     /// Does the part of a run that needs no descriptor of the slots.
-    async fn prepare(&mut self, check: &Check) -> Result<(), Failure>;
+    async fn prepare(&mut self, plan: &Plan) -> Result<(), Failure>;
 
     /// Does the rest of the run.
-    async fn run(&mut self, check: &Check) -> Result<String, Failure>;
+    async fn run(&mut self, plan: &Plan) -> Result<String, Failure>;
 
     /// Returns the result of a run that was dropped, if it had one already.
-    fn early_result(&mut self, check: &Check) -> Option<Result<String, Failure>>;
+    fn early_result(&mut self, plan: &Plan) -> Option<Result<String, Failure>>;
 
     /// Returns why a run that was dropped has no result after `limit`.
     fn timeout_failure(&self, limit: Duration) -> Failure;
@@ -87,8 +76,8 @@ impl<R: Run> Schedule<R> {
     }
 
     /// Waits for the next result.
-    pub(super) async fn next(&mut self, check: &Check) -> Outcome {
-        let interval = check.interval();
+    pub(super) async fn next(&mut self, plan: &Plan) -> Outcome {
+        let interval = plan.timing.interval();
         loop {
             // A timer would wait for its next tick.
             if self.next_start > Instant::now() {
@@ -102,7 +91,7 @@ impl<R: Run> Schedule<R> {
                 }
             };
             // An idle task should not have the memory of a connection.
-            let result = Box::pin(self.try_run(check, interval, due)).await;
+            let result = Box::pin(self.try_run(plan, interval, due)).await;
             self.delay = None;
             let why = match result {
                 Ok(output) => return Ok(output),
@@ -123,13 +112,13 @@ impl<R: Run> Schedule<R> {
     /// Tries to run the check, and sets the time of the next try.
     async fn try_run(
         &mut self,
-        check: &Check,
+        plan: &Plan,
         interval: Duration,
         due: Instant,
     ) -> Result<String, Failure> {
-        let limit = check.timeout();
+        let limit = plan.timing.timeout();
         let mut started = Instant::now();
-        let result = match timeout(limit, self.runs.prepare(check)).await {
+        let result = match timeout(limit, self.runs.prepare(plan)).await {
             Err(_) => Err(self.timeout_failure(limit, started.elapsed())),
             Ok(Err(failure)) => Err(failure),
             Ok(Ok(())) => {
@@ -138,11 +127,11 @@ impl<R: Run> Schedule<R> {
                 let no_slot = || Failure::NotRun(NO_SLOT.to_owned());
                 // Many new checks may hang, so a first run lets others go first for a while.
                 let due = if self.phase.is_none() { due + interval } else { due };
-                let slot = capacity.slots.acquire(self.last.rank, due, check.command.is_some());
+                let slot = capacity.slots.acquire(self.last.rank, due, plan.is_command());
                 let slot = timeout(interval.max(RETRY_PAUSE), slot).await.map_err(|_| no_slot())?;
                 capacity.wait_for_turn().await;
                 started = Instant::now();
-                self.run_in(slot, check, limit, spent).await.ok_or_else(no_slot)?
+                self.run_in(slot, plan, limit, spent).await.ok_or_else(no_slot)?
             }
         };
         self.next_start = match result {
@@ -157,7 +146,7 @@ impl<R: Run> Schedule<R> {
     async fn run_in(
         &mut self,
         mut slot: Slot<'_>,
-        check: &Check,
+        plan: &Plan,
         limit: Duration,
         spent: Duration,
     ) -> Option<Result<String, Failure>> {
@@ -169,11 +158,11 @@ impl<R: Run> Schedule<R> {
         };
         let ended = tokio::select! {
             biased;
-            ended = timeout(limit.saturating_sub(spent), self.runs.run(check)) => Some(ended),
+            ended = timeout(limit.saturating_sub(spent), self.runs.run(plan)) => Some(ended),
             () = interrupted => None,
         };
         let duration = started.elapsed();
-        match (ended, self.runs.early_result(check)) {
+        match (ended, self.runs.early_result(plan)) {
             (Some(Ok(Err(Failure::NotRun(why)))), _) => Some(Err(Failure::NotRun(why))),
             (Some(Ok(result)), _) => {
                 self.last = LastRun { rank: Rank::Answered, duration };

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use swim_cluster::internal::lock;
 
 use super::*;
+use crate::local::checks::Check;
+use crate::local::checks::plan::{DEFAULT_INTERVAL, DEFAULT_TIMEOUT};
 
 const SECOND: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = DEFAULT_INTERVAL;
@@ -36,11 +38,11 @@ struct Host {
 struct Fake(Arc<Host>, Arc<Mutex<Service>>);
 
 impl Run for Fake {
-    async fn prepare(&mut self, _: &Check) -> Result<(), Failure> {
+    async fn prepare(&mut self, _: &Plan) -> Result<(), Failure> {
         Ok(())
     }
 
-    async fn run(&mut self, _: &Check) -> Result<String, Failure> {
+    async fn run(&mut self, _: &Plan) -> Result<String, Failure> {
         let open = Arc::clone(&self.0.open);
         self.0.most_open.fetch_max(Arc::strong_count(&open) - 1, Relaxed);
         lock(&self.1).starts.push(Instant::now());
@@ -54,7 +56,7 @@ impl Run for Fake {
         Ok(String::new())
     }
 
-    fn early_result(&mut self, _: &Check) -> Option<Result<String, Failure>> {
+    fn early_result(&mut self, _: &Plan) -> Option<Result<String, Failure>> {
         None
     }
 
@@ -73,10 +75,10 @@ fn start(host: &Arc<Host>, check: &Check, behaviour: Behaviour) -> Arc<Mutex<Ser
     let service = Arc::new(Mutex::new(Service { behaviour, starts: vec![], results: vec![] }));
     let fake = Fake(Arc::clone(host), Arc::clone(&service));
     let mut schedule = Schedule::new(Arc::clone(&host.capacity), fake, LastRun::default());
-    let (check, results) = (check.clone(), Arc::clone(&service));
+    let (plan, results) = (check.plan(), Arc::clone(&service));
     tokio::spawn(async move {
         loop {
-            let result = schedule.next(&check).await;
+            let result = schedule.next(&plan).await;
             lock(&results).results.push(result);
         }
     });
@@ -84,7 +86,7 @@ fn start(host: &Arc<Host>, check: &Check, behaviour: Behaviour) -> Arc<Mutex<Ser
 }
 
 fn start_many(host: &Arc<Host>, count: usize, behaviour: Behaviour) -> Vec<Arc<Mutex<Service>>> {
-    (0..count).map(|_| start(host, &Check::default(), behaviour)).collect()
+    (0..count).map(|_| start(host, &Check::tcp("a:1"), behaviour)).collect()
 }
 
 fn has_only_passed(service: &Arc<Mutex<Service>>) -> bool {
@@ -149,7 +151,7 @@ async fn first_runs_do_not_wait_for_all_timeouts() {
 async fn single_timeout_waits_for_no_long_outage() {
     let host = host(27);
     start_many(&host, 370, Behaviour::Hangs);
-    let service = start(&host, &Check::default(), HEALTHY);
+    let service = start(&host, &Check::tcp("a:1"), HEALTHY);
     sleep(60 * INTERVAL).await;
     lock(&service).behaviour = Behaviour::Hangs;
     while !has_failed(&service) {
@@ -162,7 +164,7 @@ async fn single_timeout_waits_for_no_long_outage() {
 
 #[tokio::test(start_paused = true)]
 async fn slow_commands_pass_as_capacity_allows() {
-    let (host, check) = (host(270), Check { command: Some(String::new()), ..Check::default() });
+    let (host, check) = (host(270), Check { command: Some("true".into()), ..Check::default() });
     let slow = Behaviour::PassesAfter(SECOND);
     let services: Vec<_> = (0..400).map(|_| start(&host, &check, slow)).collect();
     sleep(2 * INTERVAL).await;
@@ -190,7 +192,7 @@ async fn runs_that_fit_are_never_interrupted() {
 #[tokio::test(start_paused = true)]
 async fn check_that_cannot_run_fails_only_later() {
     let host = host(100);
-    let service = start(&host, &Check::default(), HEALTHY);
+    let service = start(&host, &Check::tcp("a:1"), HEALTHY);
     sleep(SECOND).await;
     lock(&service).behaviour = Behaviour::CannotRun;
     sleep(4 * INTERVAL).await;
@@ -208,7 +210,7 @@ async fn check_that_cannot_run_fails_only_later() {
 
 #[tokio::test(start_paused = true)]
 async fn timeout_during_a_pause_is_no_result() {
-    let service = start(&host(100), &Check::default(), Behaviour::Hangs);
+    let service = start(&host(100), &Check::tcp("a:1"), Behaviour::Hangs);
     sleep(SECOND).await;
     lock(&service).behaviour = HEALTHY;
     tokio::time::advance(2 * INTERVAL).await;
