@@ -1,12 +1,14 @@
 //! The tables `[[services]]`.
 //!
 //! The catalog owns the rules, and returns only the first error of a service. So each key of an
-//! invalid service is tried alone, in a service that is valid otherwise.
+//! invalid service is tried alone, in a service that is valid otherwise. The mistakes of a check
+//! name their keys themselves.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use serde_json::{Value, json};
+use serde::Deserialize as _;
+use serde_json::{Map, Value, json};
 use swim_catalog::{Check, Service};
 use swim_cli::output::secrets;
 use swim_handlers::script;
@@ -17,9 +19,6 @@ use crate::settings::kind::Syntax;
 use crate::settings::report::Report;
 use crate::settings::setting::{About, Input};
 use crate::settings::{hints, metadata};
-
-/// The keys of which a check has exactly one. Their values may have secrets.
-const CHECK_KINDS: [&str; 5] = ["http", "tcp", "grpc", "ttl", "command"];
 
 pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Service> {
     let (mut services, mut ids) = (Vec::new(), BTreeMap::new());
@@ -138,26 +137,22 @@ fn explain(table: &Entry<'_>, entries: &[Entry<'_>], input: &Input<'_>, report: 
 
 fn explain_check(table: &Entry<'_>, input: &Input<'_>, report: &mut Report) {
     let entries = table.entries(report);
-    if entries.iter().filter(|entry| CHECK_KINDS.contains(&entry.key)).count() != 1 {
-        report_error(table, try_service("checks", json!([{}])), report);
+    let (check, mut errors) = read_check(&entries);
+    // A key that cannot be read is missing in `check`, which other keys must not be blamed for.
+    let is_whole = errors.is_empty();
+    let kinds = entries.iter().filter(|entry| Check::KINDS.contains(&entry.key)).count();
+    for mistake in check.mistakes() {
+        match mistake.key {
+            None if kinds != 1 => report_error(table, Err(mistake.why), report),
+            Some(key) if is_whole || !mistake.is_conflict => {
+                errors.entry(key).or_insert(mistake.why);
+            }
+            _ => {}
+        }
     }
     for entry in &entries {
         if Check::KEYS.contains(&entry.key) {
-            let mut check = match entry.key {
-                kind if CHECK_KINDS.contains(&kind) => json!({}),
-                "grpc_use_tls" => json!({"grpc": "localhost:1"}),
-                "tcp_use_tls" => json!({"tcp": "localhost:1"}),
-                "warning_exit_codes" => json!({"command": "true"}),
-                "tls_cert_file" | "tls_key_file" => {
-                    json!({"http": "https://localhost", "tls_cert_file": "a", "tls_key_file": "a"})
-                }
-                _ => json!({"http": "https://localhost"}),
-            };
-            let tried = to_json(entry).and_then(|value| {
-                check[entry.key] = value;
-                try_service("checks", json!([check]))
-            });
-            report_error(entry, tried, report);
+            report_error(entry, errors.remove(entry.key).map_or(Ok(()), Err), report);
         } else if Service::KEYS.contains(&entry.key) {
             let why = "this key belongs to the service: write it above [[services.checks]]";
             report.error(entry.place().without_value(), why);
@@ -165,6 +160,25 @@ fn explain_check(table: &Entry<'_>, input: &Input<'_>, report: &mut Report) {
             hints::report_unknown(entry, Check::KEYS, input.table, report);
         }
     }
+}
+
+/// Returns a check with the values that have the right type, and the errors of the others by key.
+fn read_check<'a>(entries: &[Entry<'a>]) -> (Check, BTreeMap<&'a str, String>) {
+    let (mut check, mut values, mut errors) = (Check::default(), Map::new(), BTreeMap::new());
+    for entry in entries.iter().filter(|entry| Check::KEYS.contains(&entry.key)) {
+        let read = to_json(entry).and_then(|value| {
+            values.insert(entry.key.to_owned(), value);
+            Check::deserialize(&values).map_err(|error| error.to_string())
+        });
+        match read {
+            Ok(with_key) => check = with_key,
+            Err(why) => {
+                values.remove(entry.key);
+                errors.insert(entry.key, why);
+            }
+        }
+    }
+    (check, errors)
 }
 
 /// Converts a value. JSON has no form for `inf`, and `null` would be a valid absent value.
