@@ -224,7 +224,9 @@ impl Monitor {
     }
 
     pub(crate) fn last_report(&self) -> Option<Report> {
-        lock(&self.health).report.clone().map(|it| self.without_secrets(it))
+        let mut report = self.without_secrets(lock(&self.health).report.clone()?);
+        report.fingerprint = self.plan.ttl().is_none().then(|| self.plan.fingerprint());
+        Some(report)
     }
 
     fn without_secrets(&self, mut report: Report) -> Report {

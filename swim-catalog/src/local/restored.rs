@@ -3,6 +3,8 @@
 //! The checks may have been edited while the agent was down. No such edit may turn a failure into a
 //! healthy status, so the failure of a check that is gone passes to those that may replace it.
 
+use std::collections::BTreeMap;
+
 use crate::local::checks::{Check, Plan, Verdict};
 use crate::local::storage::{Report, Reports, is_position, report_keys};
 use crate::service::Service;
@@ -13,7 +15,10 @@ pub(super) fn reports_for(service: &Service, reports: &Reports) -> Vec<(Plan, Op
     let plans = Vec::from_iter(service.checks.iter().map(Check::plan));
     let mut stored = reports.of_service(service.id());
     let keys = report_keys(service.id(), plans.iter());
-    let own = Vec::from_iter(keys.iter().map(|key| stored.remove(key)));
+    let mut own = Vec::from_iter(keys.iter().map(|key| stored.remove(key)));
+    for (plan, own) in plans.iter().zip(&mut own).filter(|(_, own)| own.is_none()) {
+        *own = take_by_target(&mut stored, plan);
+    }
     let failure = stored.values().find_map(Report::to_failure);
     // The key of a TTL check without an ID is only its position, which an edit may have changed.
     let mut by_position = stored.iter().filter(|(key, _)| is_position(key));
@@ -36,4 +41,12 @@ pub(super) fn reports_for(service: &Service, reports: &Reports) -> Vec<(Plan, Op
     };
     let chosen = Vec::from_iter(plans.iter().zip(own).map(choose));
     plans.into_iter().zip(chosen).collect()
+}
+
+/// Takes the report of a check whose key has changed with a setting, although it tests the same. Of
+/// several reports, a failure comes first.
+fn take_by_target(stored: &mut BTreeMap<String, Report>, plan: &Plan) -> Option<Report> {
+    let same = stored.iter().filter(|(_, it)| it.fingerprint == Some(plan.fingerprint()));
+    let key = same.min_by_key(|(_, it)| it.status.is_healthy())?.0.clone();
+    stored.remove(&key)
 }

@@ -102,3 +102,52 @@ async fn unstored_failure_overrides_the_initial_status() {
     fs::remove_dir(blocked).unwrap();
     assert_eq!(restored(&directory).await, Status::Critical);
 }
+
+/// Returns the statuses of these checks of `web`, in a run that gets no result.
+async fn restored_as(directory: &Path, checks: Value) -> Vec<Status> {
+    let web = serde_json::from_value(json!({"name": "web", "checks": checks})).unwrap();
+    let node = node(&Network::new(), 1, "n1").await;
+    let catalog = Catalog::start_offline(&node, Some(directory)).await;
+    catalog.configure(vec![web]).await.unwrap();
+    catalog.save().await.unwrap();
+    catalog.checks("web").iter().map(|check| check.status).collect()
+}
+
+#[tokio::test]
+async fn only_an_edited_target_loses_its_status() {
+    let (first, server) = passing("edited", |it| it.failures_before_warning = Some(1)).await;
+    for (key, value, expected) in [
+        ("failures_before_warning", json!(2), Status::Passing),
+        ("failures", json!(5), Status::Passing),
+        ("interval", json!("1s"), Status::Passing),
+        ("name", json!("port"), Status::Passing),
+        ("tcp_use_tls", json!(true), Status::Starting),
+        ("tcp", json!("127.0.0.1:1"), Status::Starting),
+    ] {
+        let copy = directory(&format!("edited-{key}"));
+        fs::copy(first.join("reports.jsonl"), copy.join("reports.jsonl")).unwrap();
+        let mut check = json!({"tcp": server.local_addr().unwrap()});
+        check[key] = value;
+        assert_eq!(restored_as(&copy, json!([check])).await, [expected], "{key}");
+    }
+}
+
+/// Releases 0.5.0 and 0.6.0 write these keys, and look them up after a rollback.
+#[tokio::test]
+async fn keys_of_earlier_releases_are_read_and_written() {
+    for (hash, check) in [
+        ("9dc789308b12b5f3", json!({"grpc": "127.0.0.1:1", "interval": "200ms"})),
+        ("ffbb2814b8db8f90", json!({"tcp": "127.0.0.1:1", "failures_before_warning": 2})),
+        ("f4dc987b85175328", json!({"http": "http://127.0.0.1:1", "method": "GET"})),
+    ] {
+        let (directory, key) = (directory(hash), json!(format!("web\n\n\n{hash}-0")));
+        let path = directory.join("reports.jsonl");
+        fs::write(&path, json!({"id": key, "at": 1, "status": "critical"}).to_string()).unwrap();
+        // A failure that no check claims would pass to both.
+        let statuses = restored_as(&directory, json!([check, {"tcp": "127.0.0.1:2"}])).await;
+        assert_eq!(statuses, [Status::Critical, Status::Starting], "{check}");
+        let text = fs::read_to_string(&path).unwrap();
+        let last: Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
+        assert_eq!((&last["id"], &last["status"]), (&key, &json!("critical")));
+    }
+}

@@ -15,7 +15,7 @@ const REST_TIME: Duration = Duration::from_millis(50);
 /// A character takes up to four bytes.
 const KEPT_BYTES: u64 = 4 * MAX_OUTPUT as u64;
 
-#[derive(PartialEq)]
+#[derive(PartialEq, Hash)]
 pub(crate) struct Command {
     pub(super) text: String,
     pub(super) warning_exit_codes: Vec<u8>,

@@ -33,7 +33,7 @@ struct HealthCheckResponse {
 }
 
 /// The call of one check.
-#[derive(PartialEq)]
+#[derive(PartialEq, Hash)]
 pub(crate) struct Call {
     /// The target as it was given.
     pub(super) text: String,

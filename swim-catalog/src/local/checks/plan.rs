@@ -1,5 +1,6 @@
 //! [`Plan`]: a valid check, in the form in which the agent runs it.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use super::command::Command;
@@ -23,7 +24,7 @@ pub(crate) struct Plan {
 }
 
 /// The kind of a check, with all that decides the result of one run.
-#[derive(PartialEq)]
+#[derive(PartialEq, Hash)]
 pub(crate) enum Target {
     Http(Box<Request>),
     Tcp(Box<Tcp>),
@@ -56,6 +57,12 @@ impl Plan {
     /// kind and its text count, so a new header resets no status.
     pub(crate) fn has_same_target(&self, other: &Self) -> bool {
         self.target.kind_and_text() == other.target.kind_and_text()
+    }
+
+    /// Hashes the whole target. A status holds after a restart if this is the same. Another build
+    /// may hash differently, and then finds the report only by [`stored_key`](Self::stored_key).
+    pub(crate) fn fingerprint(&self) -> u64 {
+        BuildHasherDefault::<DefaultHasher>::new().hash_one(&self.target)
     }
 
     pub(crate) fn kind(&self) -> &'static str {

@@ -18,7 +18,7 @@ pub(super) const MAX_METHOD: usize = 32;
 pub(super) const MAX_BODY: usize = 8_192;
 
 /// The parts of a URL.
-#[derive(Clone, PartialEq)]
+#[derive(Clone, PartialEq, Hash)]
 pub(super) struct Endpoint {
     pub(super) uri: Uri,
     pub(super) host: String,
@@ -43,7 +43,7 @@ impl Endpoint {
 }
 
 /// The settings that only an HTTP check has.
-#[derive(Clone, Default, PartialEq)]
+#[derive(Clone, Default, PartialEq, Hash)]
 pub(super) struct HttpOptions {
     pub(super) method: Method,
     pub(super) headers: Vec<(HeaderName, HeaderValue)>,
@@ -54,7 +54,7 @@ pub(super) struct HttpOptions {
 }
 
 /// One request of a run.
-#[derive(Clone, PartialEq)]
+#[derive(Clone, PartialEq, Hash)]
 pub(crate) struct Request {
     /// The URL of the check as it was given.
     pub(super) text: String,

@@ -2,7 +2,7 @@
 
 use super::tls::Tls;
 
-#[derive(PartialEq)]
+#[derive(PartialEq, Hash)]
 pub(crate) struct Tcp {
     /// The address as it was given.
     pub(super) text: String,

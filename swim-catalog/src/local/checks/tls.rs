@@ -27,7 +27,7 @@ use x509_parser::parse_x509_certificate;
 use super::client_certificate::CertificateFiles;
 
 /// The settings of TLS in a check.
-#[derive(Clone, Default, PartialEq)]
+#[derive(Clone, Default, PartialEq, Hash)]
 pub(super) struct Tls {
     pub(super) skip_verify: bool,
     pub(super) ca_file: Option<PathBuf>,
