@@ -106,6 +106,9 @@ struct Definition {
     /// Check that this address accepts a connection.
     #[arg(long, value_name = "HOST:PORT", group = "check")]
     check_tcp: Option<String>,
+    /// Also require a TLS handshake in the TCP check.
+    #[arg(long, group = "tls", requires = "check_tcp")]
+    check_tcp_use_tls: bool,
     /// Check that this server or service answers SERVING by gRPC's health protocol.
     #[arg(long, value_name = "HOST:PORT[/SERVICE]", group = "check")]
     check_grpc: Option<String>,
@@ -124,6 +127,9 @@ struct Definition {
     /// Failures in a row after which a healthy check fails [default: 1].
     #[arg(long, value_name = "N", requires = "check")]
     check_failures: Option<u8>,
+    /// Failures in a row after which a passing check warns, until it fails.
+    #[arg(long, value_name = "N", requires = "check")]
+    check_failures_before_warning: Option<u8>,
     /// Successes in a row after which a check passes [default: 1].
     #[arg(long, value_name = "N", requires = "check")]
     check_successes: Option<u8>,
@@ -164,6 +170,9 @@ struct Definition {
     /// Judge the response after redirects. By default, a redirect passes.
     #[arg(long, requires = "check_http")]
     check_follow_redirects: bool,
+    /// Let a status from 300 to 399 fail the HTTP check.
+    #[arg(long, requires = "check_http", conflicts_with = "check_follow_redirects")]
+    check_fail_on_redirect: bool,
     /// HTTP status that counts as a warning; may be given several times.
     #[arg(long, value_name = "STATUS", requires = "check_http")]
     check_warning_status: Vec<u16>,
@@ -188,11 +197,12 @@ impl Definition {
         (service.tags, service.weight) = (self.tag.clone(), self.weight);
         service.metadata = self.meta.iter().cloned().collect();
         service.tagged_addresses = self.tagged_address.iter().cloned().collect();
-        let tcp = self.check_tcp.as_ref().map(Check::tcp);
-        let checks = [self.http_check()?, tcp, self.grpc_check()?, self.check_ttl.map(Check::ttl)];
+        let ttl = self.check_ttl.map(Check::ttl);
+        let checks = [self.http_check()?, self.tcp_check()?, self.grpc_check()?, ttl];
         for mut check in checks.into_iter().flatten() {
             (check.interval, check.timeout) = (self.check_interval, self.check_timeout);
             (check.failures, check.successes) = (self.check_failures, self.check_successes);
+            check.failures_before_warning = self.check_failures_before_warning;
             check.remove_after = self.check_remove_after;
             check.initial_status = self.check_initial_status;
             check.id.clone_from(&self.check_id);
@@ -208,12 +218,20 @@ impl Definition {
         let Some(url) = &self.check_http else { return Ok(None) };
         let mut check = Check::http(url);
         check.follow_redirects = self.check_follow_redirects;
+        check.fail_on_redirect = self.check_fail_on_redirect;
         check.method.clone_from(&self.check_method);
         check.body.clone_from(&self.check_body);
         check.warning_statuses.clone_from(&self.check_warning_status);
         check.headers =
             headers(&self.check_header).map_err(|why| format!("--check-header: {why}"))?;
         self.with_tls(check).map(Some)
+    }
+
+    fn tcp_check(&self) -> Result<Option<Check>, String> {
+        let Some(address) = &self.check_tcp else { return Ok(None) };
+        let mut check = Check::tcp(address);
+        check.tcp_use_tls = self.check_tcp_use_tls;
+        if check.tcp_use_tls { self.with_tls(check).map(Some) } else { Ok(Some(check)) }
     }
 
     fn grpc_check(&self) -> Result<Option<Check>, String> {
@@ -316,7 +334,41 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use clap::{Args as _, FromArgMatches as _};
+    use serde_json::json;
+
     use super::*;
+
+    /// Only the configuration file may have these keys.
+    const WITHOUT_FLAG: [&str; 4] =
+        ["command", "warning_exit_codes", "tls_cert_file", "tls_key_file"];
+
+    #[test]
+    fn each_key_of_a_check_has_its_flag() {
+        let command = Definition::augment_args(clap::Command::new("add"));
+        let mut found = BTreeSet::from(WITHOUT_FLAG.map(str::to_owned));
+        for line in [
+            "http=https://a method=POST body=b header=a:b follow-redirects warning-status=429",
+            "http=https://a fail-on-redirect interval=1s timeout=1s",
+            "tcp=a:1 tcp-use-tls tls-ca-file=ca.pem tls-server-name=a",
+            "grpc=a:1 grpc-use-tls tls-skip-verify",
+            "ttl=1s failures=3 failures-before-warning=2 successes=2 remove-after=1h",
+            "ttl=1s initial-status=passing id=a name=b notes=c",
+        ] {
+            let flags = line.split(' ').map(|flag| format!("--check-{flag}"));
+            let words = ["add", "web"].map(str::to_owned).into_iter().chain(flags);
+            let matches = command.clone().try_get_matches_from(words).unwrap();
+            let service = Definition::from_arg_matches(&matches).unwrap().service().unwrap();
+            let keys = json!(service.checks[0]).as_object().unwrap().clone();
+            assert_eq!(keys.len(), line.split(' ').count(), "{line}: {keys:?}");
+            found.extend(keys.keys().cloned());
+        }
+        assert_eq!(found, Check::KEYS.iter().map(|key| (*key).to_owned()).collect());
+        let flags = command.get_arguments().filter(|it| it.get_id().as_str().starts_with("check_"));
+        assert_eq!(flags.count() + WITHOUT_FLAG.len(), Check::KEYS.len());
+    }
 
     #[test]
     fn tagged_address_needs_a_valid_port() {
