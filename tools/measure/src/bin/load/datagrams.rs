@@ -68,8 +68,6 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
     let targets = [
         target::std_echo()?,
         target::tokio_echo()?,
-        #[cfg(target_os = "linux")]
-        target::batched_echo()?,
         target::transport_echo()?,
         target::agent(&sender, arguments.members)?,
     ];

@@ -1,8 +1,7 @@
-//! Measures the cost of a datagram for a real agent, and the cost of a thousand idle agents.
+//! Measures the cost of a datagram and of a request for a real agent.
 //!
 //! ```sh
 //! cargo run --release -p swim-measure --bin load -- datagrams
-//! cargo run --release -p swim-measure --bin load -- fleet --agents 1000
 //! cargo run --release -p swim-measure --bin load -- requests
 //! cargo run --release -p swim-measure --bin load -- --quick
 //! ```
@@ -12,14 +11,10 @@
 //! The same run measures echo servers without a protocol, which show the share of the kernel
 //! and of Tokio. On the loopback, a send includes the delivery to the receiver's socket.
 //!
-//! `fleet` starts many agents in one process and measures them idle. All figures come from Linux
-//! (`/proc`). Compare times only within one run.
+//! All figures come from Linux (`/proc`). Compare times only within one run.
 #![forbid(unsafe_code)]
 
-#[cfg(target_os = "linux")]
-mod batches;
 mod datagrams;
-mod fleet;
 mod requests;
 mod sender;
 mod target;
@@ -40,8 +35,6 @@ struct Arguments {
 enum Command {
     /// Measure an agent under load, next to echo servers without a protocol
     Datagrams(datagrams::Arguments),
-    /// Measure many idle agents in one process
-    Fleet(fleet::Arguments),
     /// Measure the round trip of a request, next to a UDP echo
     Requests(requests::Arguments),
 }
@@ -51,15 +44,10 @@ fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     match command {
         _ if quick => {
             datagrams::run(&datagrams::Arguments::quick())?;
-            requests::run(&requests::Arguments::quick())?;
-            fleet::run(&fleet::Arguments::quick())
+            requests::run(&requests::Arguments::quick())
         }
         Some(Command::Datagrams(arguments)) => datagrams::run(&arguments),
-        Some(Command::Fleet(arguments)) => fleet::run(&arguments),
         Some(Command::Requests(arguments)) => requests::run(&arguments),
-        None => {
-            datagrams::run(&datagrams::Arguments::parse_from(["datagrams"]))?;
-            fleet::run(&fleet::Arguments::parse_from(["fleet"]))
-        }
+        None => datagrams::run(&datagrams::Arguments::parse_from(["datagrams"])),
     }
 }

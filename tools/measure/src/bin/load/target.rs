@@ -71,17 +71,6 @@ pub(crate) fn tokio_echo() -> Result<Target, Error> {
     Ok(Target { name: "echo, tokio", address, thread, _runtime: Some(runtime), _agent: None })
 }
 
-/// Starts the same server with batched system calls.
-#[cfg(target_os = "linux")]
-pub(crate) fn batched_echo() -> Result<Target, Error> {
-    let (runtime, thread) = runtime("echo-batches")?;
-    let socket = runtime.block_on(tokio::net::UdpSocket::bind(LOCAL))?;
-    socket2::SockRef::from(&socket).set_recv_buffer_size(1 << 20)?;
-    let address = socket.local_addr()?;
-    runtime.spawn(crate::batches::echo(socket));
-    Ok(Target { name: "echo, batches", address, thread, _runtime: Some(runtime), _agent: None })
-}
-
 /// Starts the same server with the agent's transport.
 pub(crate) fn transport_echo() -> Result<Target, Error> {
     let (runtime, thread) = runtime("echo-net")?;
