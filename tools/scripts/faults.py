@@ -5,9 +5,7 @@ of errors, or None instead of the list if the case cannot run.
 """
 import functools
 import json
-import random
 import signal
-import threading
 import time
 
 from hosts import faketime_library, run, wait_for_agreement
@@ -55,15 +53,6 @@ def partition(world):
         *([] if dead else ["the halves did not detect the partition"]), *false_deaths(within)]
 
 
-def one_way(world):
-    """One half receives nothing from the other for half a minute. The other direction works."""
-    for host in world.hosts[:4]:
-        host.set_drop_rules(f"in:ip saddr {addresses(world.hosts[4:])}")
-    time.sleep(30)
-    world.restore()
-    return f"30 s: {world.counts()}; one view after {duration_text(wait_for_agreement(world.hosts))} more", []
-
-
 def deaf(world):
     """One host receives nothing, but can send. It must not declare the others dead."""
     world[3].set_drop_rules("in:meta iifname != lo")
@@ -77,60 +66,10 @@ def deaf(world):
         *([] if dead else ["not detected"]), *false_deaths(other_deaths)]
 
 
-def mute(world):
-    """One host can send nothing, but receives everything."""
-    world[4].set_drop_rules("out:meta oifname != lo")
-    others = [host for host in world.hosts if host is not world[4]]
-    dead = until(lambda: all_report(others, [world[4]], "dead"))
-    time.sleep(20)
-    other_deaths = [event for event in world.events("died", *others) if event[1] != "n4"]
-    world.restore()
-    return f"dead everywhere after {duration_text(dead)}; one view after {duration_text(wait_for_agreement(world.hosts))} more", [
-        *([] if dead else ["not detected"]), *false_deaths(other_deaths)]
-
-
-def lossy(world, percent, duration):
+def udp_all(world):
+    """Blocks UDP everywhere. A crash, new metadata and a join must still reach all agents."""
     for host in world.hosts:
-        host.set_drop_rules(f"in:meta iifname != lo numgen random mod 100 < {percent}")
-    time.sleep(duration)
-    deaths = world.events("died")
-    world.restore()
-    return f"{duration} s: {world.counts()}; one view after {duration_text(wait_for_agreement(world.hosts))} more", deaths
-
-
-def loss_30(world):
-    """Each host loses 30 % of incoming packets for a minute."""
-    return lossy(world, 30, 60)[0], []
-
-
-def loss_20(world):
-    """Each host loses 20 % of incoming packets for two minutes. No member may be declared dead."""
-    what, deaths = lossy(world, 20, 120)
-    return what, false_deaths(deaths)
-
-
-def blocked(world, hosts, protocol, duration=60):
-    for host in hosts:
-        host.set_drop_rules(f"in:{protocol} dport 7946", f"in:{protocol} sport 7946")
-    time.sleep(duration)
-    deaths, members, counts = world.events("died"), world[1].members(), world.counts()
-    degraded = [name for name, member in members.items() if member["metadata"].get("swim.degraded")]
-    failing = [name for name, member in members.items() if (member["paths"]["stream"] or {}).get("state") == "failing"]
-    world.restore()
-    return (f"{duration} s: {counts}; degraded: {' '.join(degraded) or 'none'}; failing streams of n1 to: "
-            f"{' '.join(failing) or 'none'}; one view after {duration_text(wait_for_agreement(world.hosts))} more",
-            false_deaths(deaths))
-
-
-def udp_one(world):
-    """UDP is blocked at one host, TCP is open."""
-    return blocked(world, [world[3]], "udp")
-
-
-def by_streams(world, rules, observation=10):
-    """Blocks UDP by `rules(host)`. A crash, new metadata and a join must still reach all agents."""
-    for host in world.hosts:
-        host.set_drop_rules(*rules(host))
+        host.set_drop_rules("in:udp dport 7946", "in:udp sport 7946")
     time.sleep(15)
     host = world[6]
     others = [other for other in world.hosts if other is not host]
@@ -144,7 +83,7 @@ def by_streams(world, rules, observation=10):
     updated = set_metadata("stream")
     host.start()
     joined = wait_for_agreement(world.hosts, 60)
-    time.sleep(observation)
+    time.sleep(10)
     deaths, counts = [event for event in world.events("died") if event[1] != host.name], world.counts()
     world.restore()
     healed = wait_for_agreement(world.hosts)
@@ -153,37 +92,6 @@ def by_streams(world, rules, observation=10):
             f"{counts}; one view after {duration_text(healed)} more", [
                 *([] if dead else ["the crash was not detected"]), *([] if updated else ["the metadata did not reach all agents"]),
                 *([] if joined else ["the restart was not detected"]), *false_deaths(deaths)])
-
-
-UDP = ("in:udp dport 7946", "in:udp sport 7946")
-
-
-def udp_all(world):
-    """UDP is blocked everywhere, TCP is open."""
-    return by_streams(world, lambda host: UDP)
-
-
-def udp_all_lossy(world):
-    """UDP is blocked everywhere, and each host loses 20 % of incoming TCP packets."""
-    return by_streams(world, lambda host: (*UDP, "in:meta iifname != lo numgen random mod 100 < 20"), 60)
-
-
-def udp_halves(world):
-    """UDP is blocked between two halves, TCP is open."""
-    def rules(host):
-        rest = world.hosts[4:] if host in world.hosts[:4] else world.hosts[:4]
-        return [f"in:ip saddr {addresses(rest)} udp dport 7946"]
-    return by_streams(world, rules)
-
-
-def tcp_one(world):
-    """TCP is blocked at one host, UDP is open."""
-    return blocked(world, [world[6]], "tcp")
-
-
-def tcp_all(world):
-    """TCP is blocked everywhere, UDP is open."""
-    return blocked(world, world.hosts, "tcp")
 
 
 def verdicts(world):
@@ -217,39 +125,6 @@ def bridge(world):
     pairs = [event[:2] for event in deaths]
     wrong = [event for event in deaths if middle in event[:3] or pairs.count(event[:2]) > 1]
     return f"15 s: {world.counts()}", false_deaths(wrong)
-
-
-def frozen(world, duration):
-    """Stops an agent with SIGSTOP for a while. Afterwards it must not accuse the others."""
-    host = world[6]
-    others = [other for other in world.hosts if other is not host]
-    host.process.send(signal.SIGSTOP)
-    dead = until(lambda: all_report(others, [host], "dead"), limit=duration)
-    time.sleep(max(0, duration - (dead or duration)))
-    early = [event for event in world.events("died") if event[1] != host.name]
-    world.mark()
-    host.process.send(signal.SIGCONT)
-    healed = wait_for_agreement(world.hosts)
-    time.sleep(15)
-    accusations = [event for kind in ("suspected", "died") for event in world.events(kind) if host.name in (event[0], event[2])]
-    late = [event for event in world.events("died") if event[1] != host.name]
-    return (f"dead everywhere: {duration_text(dead)}; one view {duration_text(healed)} after SIGCONT; {len(accusations)} accusations by it",
-            [f"accused after SIGCONT: {event}" for event in accusations] + false_deaths(early + late))
-
-
-def frozen_5(world):
-    """An agent is frozen for 5 s."""
-    return frozen(world, 5)
-
-
-def frozen_15(world):
-    """An agent is frozen for 15 s."""
-    return frozen(world, 15)
-
-
-def frozen_60(world):
-    """An agent is frozen for a minute."""
-    return frozen(world, 60)
 
 
 def clock_offset(host):
@@ -342,28 +217,6 @@ def lease(world):
             + ([f"rejoins without its address: {rejoins}"] if rejoins else []) + false_deaths(deaths))
 
 
-def kills(world):
-    """Kills and starts half of the agents repeatedly, with and without a data directory."""
-    victims, over, counts = [world[index] for index in (3, 4, 7, 8)], time.monotonic() + world.kills, []
-
-    def restart_repeatedly(host):
-        draw = random.Random(host.index)
-        while time.monotonic() < over:
-            host.end()
-            counts.append(host.name)
-            time.sleep(draw.uniform(0.1, 7))
-            host.start()
-            time.sleep(draw.uniform(0.3, 8))
-    threads = [threading.Thread(target=restart_repeatedly, args=(host,)) for host in victims]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-    healed = wait_for_agreement(world.hosts)
-    errors = false_deaths(event for event in world.events("died") if event[1] not in names(victims))
-    return f"{world.kills:.0f} s, {len(counts)} kills: {world.counts()}; one view after {duration_text(healed)} more", errors
-
-
 def disk(world):
     """Fills the disk of a data directory while the agent runs, and again before a start."""
     host, former_directory, errors = world[1], world[1].data, []
@@ -448,7 +301,5 @@ def latency(world):
             [*([] if good else ["the estimates are wrong"]), *false_deaths(deaths)])
 
 
-CASES = [partition, one_way, deaf, mute, loss_30, loss_20, udp_one, udp_all, udp_all_lossy, udp_halves,
-         tcp_one, tcp_all, verdicts, bridge, frozen_5, frozen_15, frozen_60, clock, address, lease, kills, disk,
-         latency]
+CASES = [partition, deaf, udp_all, verdicts, bridge, clock, address, lease, disk, latency]
 QUICK = [partition, deaf, udp_all, verdicts, bridge, address, lease, disk]

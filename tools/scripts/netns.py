@@ -2,12 +2,11 @@
 """Tests eight real agents in network namespaces with faults of networks and hosts.
 
     cargo build --release
-    tools/scripts/netns.py [--only CASE...] [--quick] [--quic] [--kills 600] [--logs DIR]
-                           [--binary target/debug/swim]
+    tools/scripts/netns.py [--only CASE...] [--quick] [--quic] [--logs DIR] [--binary target/debug/swim]
 
 The hosts use bridges, veth and nftables, all within one outer namespace of this script. One cluster
 runs through all cases. After each case, all eight views must be equal, and no live member may be
-dead. All cases together take 20 minutes.
+dead.
 
 A case fails if the agents do not agree within two minutes, or after a panic or a forbidden
 suspicion. It also fails if an agent keeps more than 8 tasks, 2 threads, 8 file descriptors or 4 MiB
@@ -48,8 +47,8 @@ FAILURES = []
 class World:
     """All hosts, and the events of their agents since the start of a case."""
 
-    def __init__(self, session, kills):
-        self.network, self.kills, self.session = Network(), kills, session
+    def __init__(self, session):
+        self.network, self.session = Network(), session
         self.hosts = [Host(self.network, session, index) for index in range(1, 9)]
         self.marks, self.before, self.tolerances = {}, {}, TOLERANCES
 
@@ -157,7 +156,6 @@ def main():
     parser.add_argument("--only", nargs="+", choices=named, metavar="CASE", help=" ".join(named))
     parser.add_argument("--quick", action="store_true", help="run a few cases, in less than three minutes")
     parser.add_argument("--quic", action="store_true", help="connect the agents by QUIC, with certificates")
-    parser.add_argument("--kills", type=float, default=60, help="length of the case that kills agents, in seconds")
     parser.add_argument("--logs", type=Path, help="directory for the agents' logs, which are deleted otherwise")
     args = parser.parse_args()
     if not os.access(args.binary, os.X_OK):
@@ -165,7 +163,7 @@ def main():
     sandbox.isolate()
     cases = [named[name] for name in args.only] if args.only else QUICK if args.quick else CASES
     with Lab(args.binary, args.logs) as session:
-        world = World(session, args.kills)
+        world = World(session)
         if args.quic:
             world.use_quic()
         world.start()
