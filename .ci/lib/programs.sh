@@ -1,4 +1,4 @@
-# Finds the programs of .ci/install. Scripts `source` this in the root of the checkout.
+# Finds the programs of .ci/lib/install. Scripts `source` this in the root of the checkout.
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 debian=$target/tools/debian
 conda=$target/tools/clients/conda

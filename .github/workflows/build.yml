@@ -41,7 +41,7 @@ jobs:
         run: cargo test --locked --no-fail-fast
       - run: python tools/release/build --target "$TARGET"
       - if: runner.os == 'Linux'
-        run: sudo .ci/installed --built
+        run: sudo .ci/release/installed --built
       - name: The tag names this version
         run: ls target/packages/swim-"${GITHUB_REF_NAME#v}-$TARGET"*
       - uses: actions/upload-artifact@v4

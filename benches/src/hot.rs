@@ -1,4 +1,4 @@
-//! Hot operations, each ready to run repeatedly. `.ci/instructions` counts their
+//! Hot operations, each ready to run repeatedly. `.ci/budgets/instructions` counts their
 //! instructions, and the tests their allocations; the preparation does not count.
 
 use std::hint::black_box;

@@ -89,7 +89,7 @@ impl Default for Stopwatch {
 }
 
 impl Stopwatch {
-    /// Returns the time that some work takes. `.ci/instructions` counts the instructions in this
+    /// Returns the time that some work takes. `.ci/budgets/instructions` counts the instructions in this
     /// function.
     #[inline(never)]
     pub fn time(&self, work: impl FnOnce()) -> Duration {

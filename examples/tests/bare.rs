@@ -1,4 +1,4 @@
-//! The example `bare` forms a cluster alone and with nodes, on virtual time. `.ci/compatibility`
+//! The example `bare` forms a cluster alone and with nodes, on virtual time. `.ci/api/compatibility`
 //! runs it as a process beside agents.
 
 use std::net::SocketAddr;

@@ -2,7 +2,7 @@
 //!
 //! The schemas are derived from the types that the routes parse and serialize, so the comments of
 //! these types are public text. Clients are generated from the IDs of operations and the names of
-//! schemas: do not rename them. `.ci/openapi` compares the description with a running agent.
+//! schemas: do not rename them. `.ci/agents/openapi` compares the description with a running agent.
 
 mod operation;
 mod responses;

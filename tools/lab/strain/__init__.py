@@ -7,5 +7,5 @@ nothing but a history. `tools/strain.py --help` lists the options.
 
 A new kind of fault needs its mechanism in `lab/network_faults.py` or `lab/host_faults.py`, and its
 name in `plan.py` and `injection.py`. A new name changes the schedule of every seed, so choose the
-seeds of `.ci/strain` again.
+seeds of `.ci/agents/strain` again.
 """

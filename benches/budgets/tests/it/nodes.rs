@@ -85,6 +85,6 @@ fn member_has_no_copies_until_they_are_read() {
     let (small, large) = (heap_and_its_copies(2_000), heap_and_its_copies(10_000));
     let [stored, copies] = [0, 1].map(|part| (large[part] - small[part]) / 8_000);
     println!("a further member takes {stored} bytes, and {} with its MemberInfo", stored + copies);
-    // Sizes differ between platforms. `.ci/figures` compares the exact ones.
+    // Sizes differ between platforms. `.ci/budgets/figures` compares the exact ones.
     assert!(stored <= MAX_FURTHER_MEMBER && stored < copies, "{stored} and {copies} bytes");
 }

@@ -28,6 +28,6 @@ fn view_hash_matches_its_specification() {
     let content = mix(fnv(&address)).wrapping_add(mix(fnv(b"role\xffdb")));
     let version = mix(mix(identity ^ mix(content)).wrapping_add(1 << 32));
     assert_eq!(node.view_hash(), version);
-    // `.ci/promises` compares this number with the specification.
+    // `.ci/sources/promises` compares this number with the specification.
     assert_eq!(version, 0x24f0_44f8_3faa_a7e9);
 }

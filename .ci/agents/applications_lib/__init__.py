@@ -1,0 +1,1 @@
+"""Real applications of Consul, which .ci/agents/applications runs against an agent."""

@@ -1,0 +1,146 @@
+"""Real clients follow a new instance, a failing check and a killed host.
+
+Run by .ci/agents/clients in an empty network namespace: clients.py SWIM CLIENT...
+The configurations are those of the manual.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import http.server
+import json
+import resource
+import socket
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable
+
+from lab import Agent, Failure, Lab, http_client, wait
+from lab.waiting import LIMIT
+from lib.client_files import configuration
+
+BLOCKING_QUERIES = 1_000
+Ports = Callable[[], set[int]]
+NOT_YET = (OSError, Failure, subprocess.CalledProcessError)
+
+
+def get(port: int, path: str, **headers: str) -> str:
+    answer = http_client.request(f"127.0.0.1:{port}", path, headers=headers, limit=5)
+    if answer.status != 200:
+        raise Failure(f"port {port} answers {answer.status} to GET {path}")
+    return answer.text
+
+
+class Backend(http.server.BaseHTTPRequestHandler):
+    """Answers with its port. Only its health check fails, so only the catalog can remove it."""
+
+    failing: set[int] = set()
+
+    def do_GET(self) -> None:
+        port = self.connection.getsockname()[1]
+        self.send_response(500 if self.path == "/health" and port in self.failing else 200)
+        self.end_headers()
+        self.wfile.write(str(port).encode())
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+def start_host(lab: Lab, number: int, *flags: str) -> Agent:
+    """Starts an agent with an instance of `web` on port 8080 + number."""
+    ip, port = f"127.0.0.{number}", 8080 + number
+    server = http.server.ThreadingHTTPServer((ip, port), Backend)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    agent = lab.agent_at(ip, f"n{number}", "--join=127.0.0.1:7946", *flags).start()
+    wait(f"n{number} is ready", lambda: agent.request("/readyz").status == 200)
+    check = (f"--check-http=http://{ip}:{port}/health", "--check-interval=1s")
+    agent.swim("service", "add", "web", f"--port={port}", *check)
+    return agent
+
+
+def start_client(lab: Lab, client: str) -> dict[str, Ports]:
+    """Returns functions for the ports of the instances that the client uses."""
+    if client == "dig":
+        return {"dig": lambda: dig("+notcp"), "dig by TCP": lambda: dig("+tcp")}
+    file = "haproxy.cfg" if client == "haproxy" else f"{client}.yml"
+    (lab.folder / file).write_text(configuration(file))
+    if client == "haproxy":
+        lab.start(client, [client, "-db", "-f", file])
+        return {client: lambda: proxied(8000)}
+    if client == "traefik":
+        lab.start(client, [client, f"--configfile={file}"])
+        return {client: lambda: proxied(8001)}
+    lab.start(client, [client, f"--config.file={file}"])
+    return {"http_sd": lambda: scraped("services"), "consul_sd": lambda: scraped("consul")}
+
+
+def dig(carrier: str) -> set[int]:
+    command = ("dig", "@127.0.0.1", "-p8600", "+short", carrier, "web.service.swim", "SRV")
+    lines = subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines()
+    return {int(line.split()[2]) for line in lines}
+
+
+def proxied(port: int) -> set[int]:
+    return {int(get(port, "/", Host="web")) for _ in range(12)}
+
+
+def scraped(job: str) -> set[int]:
+    targets = json.loads(get(9090, "/api/v1/targets"))["data"]["activeTargets"]
+    labels = [target["labels"] for target in targets]
+    return {int(it["instance"].rpartition(":")[2]) for it in labels if it["job"] == job}
+
+
+def follow(what: str, clients: dict[str, Ports], expected: set[int]) -> None:
+    start = time.monotonic()
+    for name, ports in clients.items():
+        wait(f"{name} follows {what}", lambda: ports() == expected, step=0.1, ignore=NOT_YET)
+        print(f"{name} has followed {what} after {time.monotonic() - start:.1f} s", flush=True)
+
+
+def block_queries(stack: contextlib.ExitStack) -> list[socket.socket]:
+    path = "/v1/health/service/web?passing"
+    index = http_client.request("127.0.0.1:8500", path).headers["x-consul-index"]
+    request = f"GET {path}&index={index} HTTP/1.0\r\n\r\n"
+    queries = []
+    for _ in range(BLOCKING_QUERIES):
+        queries.append(stack.enter_context(socket.create_connection(("127.0.0.1", 8500), LIMIT)))
+        queries[-1].sendall(request.encode())
+    return queries
+
+
+def run(lab: Lab, stack: contextlib.ExitStack, names: list[str]) -> None:
+    start_host(lab, 1, "--dns-listen=127.0.0.1:8600", "--consul-listen=127.0.0.1:8500")
+    start_host(lab, 2)
+    names = [name for name in names if name not in ("named", "unbound")]
+    clients = {key: ports for name in names for key, ports in start_client(lab, name).items()}
+    follow("the start", clients, {8081, 8082})
+    third = start_host(lab, 3)
+    follow("a new instance", clients, {8081, 8082, 8083})
+    wait(
+        "three are healthy",
+        lambda: get(7373, "/v1/sd/prometheus").count("targets") == 3,
+        ignore=NOT_YET,
+    )
+    queries = block_queries(stack)
+    Backend.failing.add(8082)
+    follow("a failing check", clients, {8081, 8083})
+    for query in queries:
+        answer = query.makefile().read()
+        assert '"Port":8083' in answer and '"Port":8082' not in answer, answer
+    print(f"{len(queries)} blocking queries have followed it too")
+    third.end()
+    follow("a killed host", clients, {8081})
+
+
+def main(swim: str, *names: str) -> None:
+    subprocess.run(("ip", "link", "set", "lo", "up"), check=True)
+    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 4_096), most))
+    with Lab(swim) as lab, lab.logs_on_failure(), contextlib.ExitStack() as stack:
+        run(lab, stack, list(names))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,1 @@
+"""Tests of the OpenAPI description, run by .ci/agents/openapi."""

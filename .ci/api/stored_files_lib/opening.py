@@ -1,0 +1,75 @@
+"""Lets a program open a sample, and checks that nothing of it is lost."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import signal
+import time
+from pathlib import Path
+from typing import Any
+
+from compatibility_lib.extended import has_all, send
+from lab import Agent, Failure, Lab, seconds_until, wait
+from lib.releases import Release
+from stored_files_lib import sample
+
+
+def open_sample(program: Path, release: Release, folder: Path, faketime: Path | None) -> None:
+    """Starts the owner on a copy of the sample.
+
+    Stored members and reports expire. With the library `faketime`, the agents' clocks go on from
+    the time of the sample.
+    """
+    before = json.loads((folder / "shown.json").read_bytes())
+    with Lab(program) as lab, lab.logs_on_failure():
+        shutil.copytree(folder / "data", lab.folder / "data")
+        lab.secret_file("keyring", (folder / "keyring").read_text())
+        peer, owner = sample.member(lab, "peer"), sample.owner(lab, release)
+        if faketime:
+            offset = before["unix_time"] + 2 - int(time.time())
+            clock = {"FAKETIME": f"{offset:+}", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+            peer.env = owner.env = {"LD_PRELOAD": str(faketime), **clock}
+        peer.start()
+        owner.start()
+        wait("the owner rejoins without seeds", lambda: peer.states().get("owner") == "alive")
+        if release.is_since("0.6.0") and not sample.misses_member(owner):
+            raise Failure("the mark of a missing member is lost")
+        if release.is_since("0.4.0"):
+            wait("the maintenance stays", lambda: sample.MAINTENANCE in owner.text("/v1/services"))
+            send(owner, "POST", "/v1/maintenance", on=False)
+        expect_answers(owner, release, before["answers"])
+        for words in missed_events(release):
+            wait(f"the handler gets {words}", lambda: sample.has_handled(lab, *words))
+
+        # No answer shows the options of a check, so the program must write them again.
+        owner.swim("service", "add", "later", "--port", "1", "--check-ttl", "1h")
+        owner.swim("service", "add", "later-portless")
+        owner.end(signal.SIGTERM)
+        if sample.has_handled(lab, "member-failed crashed"):
+            raise Failure("the handler gets a death again that it had before the restart")
+        for stored in folder.glob("data/services*.json"):
+            written = (lab.folder / "data" / stored.name).read_text()
+            services = json.loads(stored.read_bytes())["services"]
+            if '"later' not in written or not has_all(json.loads(written)["services"], services):
+                raise Failure(f"{stored} has become {written}")
+        expect_answers(owner.start(), release, before["answers"])
+
+
+def expect_answers(owner: Agent, release: Release, expected: Any) -> None:
+    """Waits until the agent shows all that it showed when the sample was written."""
+    if seconds_until(lambda: has_all(sample.shown(owner, release), expected)) is None:
+        found = sample.shown(owner, release)
+        wrong = {key: found[key] for key in expected if not has_all(found[key], expected[key])}
+        raise Failure(f"these answers differ from shown.json: {json.dumps(wrong)}")
+
+
+def missed_events(release: Release) -> list[tuple[str, ...]]:
+    """Returns the words of each event that the owner can know only from its files."""
+    # `state` has the address, and `handlers.json` the metadata.
+    events: list[tuple[str, ...]] = [("member-failed absent", sample.ADDRESSES["absent"])]
+    if release.is_since("0.3.0"):
+        events.append(("member-failed absent", "role=absent"))
+    if release.is_since("0.5.0"):
+        events += [("kv remove former-key",), ("service gone former-service",)]
+    return events

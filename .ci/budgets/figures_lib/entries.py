@@ -1,0 +1,281 @@
+"""Each figure that repeats: the command that measures it, and the place where it is written.
+
+A `Passage` is a place in the manual, for a figure by which users choose or size. A `Budget` is a
+row of the data file, for a figure that only guards against regressions or is drawn in a plot.
+
+To add one, yield it below and run `.ci/budgets/figures accept --only WORDS_OF_ITS_COMMAND`. A passage first
+needs a number in its page, whose decimals say how to round.
+
+`--against swim` leaves out a scenario's other contenders. A size gives the same figures alone as
+in a list, so the large ones have commands of their own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from .budgets import Budget
+from .page import Passage
+from .sources import Command, Figure, sim
+
+Entries = Iterator[Passage | Budget]
+
+
+def entries() -> Entries:
+    """All passages and budgets."""
+    yield from verdicts()
+    yield from foca()
+    yield from leader()
+    yield from blocked_udp()
+    yield from faults()
+    yield from joins()
+    yield from events()
+    yield from keys()
+    yield from heap()
+
+
+def verdicts() -> Entries:
+    runs = {n: sim(f"verdicts --nodes {n}", is_slow=n > 100) for n in (2, 5, 12, 100, 300)}
+    runs[1000] = sim("verdicts --nodes 1000 --seeds 7", is_slow=True)
+
+    def by_size(column: str, disturbance: object) -> dict[int, Figure]:
+        return {n: runs[n].cell(column, disturbance=disturbance) for n in (12, 100, 300)}
+
+    table, time = "seconds until all report a failure, by members", "all know, median"
+    crashes = {n: run.cell(time, disturbance="one process crashes") for n, run in runs.items()}
+    yield Budget(table, "one process crashes", crashes)
+    yield Passage("simulated members report a `kill -9` |", [crashes[1000]], "README.md")
+    for row in ("half of the hosts fall silent", "nine tenths fall silent", "three quarters crash"):
+        yield Budget(table, row, by_size(time, row))
+
+    small = sim("crash --nodes 4,12,100 --seeds 100 --against swim-engine")
+    large = sim("crash --nodes 1000 --seeds 12 --against swim", is_slow=True)
+    whole = {n: small.cell("all", nodes=n, contender="swim") for n in (4, 12, 100)}
+    bare = {n: small.cell("all", nodes=n, contender="swim-engine") for n in (4, 12, 100)}
+    yield Budget(table, "one host falls silent", {**whole, 1000: large.cell("all")})
+    yield Budget(table, "the same without the probe schedule", bare)
+    yield Passage("| time until all report it |", [whole[100]])
+
+    table, reports = "reports of false deaths, by members", "running members reported dead"
+    one = ("one pauses for 5 s", "one is cut off for 5 s")
+    yield Budget(table, "one pauses or is cut off for 5 s", by_size(reports, one))
+    own_side = by_size("by one that reached them", "a third is cut off for 8 s")
+    yield Budget(table, "within its side, if a third is cut off for 8 s", own_side)
+    for row in ("a third is cut off for 5 s", "two groups and six bridges"):
+        yield Budget(table, row, by_size(reports, row))
+    for after, disturbance in [
+        ("| both directions are blocked |", "two groups and a bridge"),
+        ("| one direction is blocked |", "the same, one way"),
+    ]:
+        yield Passage(after, [*by_size(reports, disturbance).values()])
+
+    runs = {n: sim(f"suspect --nodes {n}", is_slow=n > 200) for n in (4, 14, 100, 200, 1000)}
+    runs[10000] = sim("suspect --nodes 10000 --seeds 1", is_slow=True)
+    for row, column in [
+        ("most packets to it in a second", "packets in a second"),
+        ("seconds from its return until all list it as alive", "all list it alive"),
+    ]:
+        yield Budget("a suspect, by members", row, {n: it.cell(column) for n, it in runs.items()})
+
+
+def foca() -> Entries:
+    def both(run: Command, column: str, **where: object) -> list[Figure]:
+        return [run.cell(column, contender=it, **where) for it in ("swim", "foca-5s")]
+
+    crash = sim("crash --nodes 100 --seeds 100 --against foca-5s,foca", is_slow=True)
+    yield Passage("| time until all report it |", [None, crash.cell("all", contender="foca-5s")])
+    yield Passage("foca needs", [crash.cell("all", contender="foca")])
+
+    run = sim("held --nodes 64 --seeds 3 --length 160s --against foca-5s", is_slow=True)
+    for after, pause in [("| reports of their death |", 5), ("for 8 s. | the same |", 8)]:
+        yield Passage(after, both(run, "held declared dead", held="the process", pause=pause))
+    short, long = (both(run, "by healthy members", held="its packets", pause=it) for it in (8, 16))
+    yield Passage("about healthy ones |", [short[0], long[0], short[1], long[1]])
+
+    run = sim("loss --loss 0.2 --against foca-5s,foca", is_slow=True)
+    deaths = both(run, "live declared dead")
+    yield Passage("for 10 minutes. | false deaths |", [*deaths, *both(run, "sent")])
+    yield Passage("packet loss; both tolerate 5 s |", deaths, "README.md")
+    yield Passage("silent host, and has", [run.cell("live declared dead", contender="foca")])
+
+    idle = both(sim("steady --nodes 100 --length 900s --against foca-5s"), "sent")
+    yield Passage("two datagrams a second, which are", idle[:1])
+    yield Passage("and foca sends", idle[1:])
+    yield Passage("swim's does not grow with the cluster |", idle, "README.md")
+
+
+def leader() -> Entries:
+    runs = {n: sim(f"leadership --nodes {n}", is_slow=n > 5) for n in (5, 100)}
+
+    def by_size(column: str, fault: object) -> dict[int, Figure]:
+        return {n: run.cell(column, fault=fault) for n, run in runs.items()}
+
+    for row, fault in [
+        ("other members pause or restart", ("a follower pauses", "a follower restarts")),
+        ("other members are cut off", "followers are cut off"),
+        ("the leader crashes and restarts", "the leader restarts"),
+        ("the leader pauses", "the leader pauses"),
+        ("the leader is cut off with a minority", "the leader's side is cut off"),
+    ]:
+        nobody, two = by_size("longest", fault), by_size("longest 2", fault)
+        yield Passage(f"| {row} |", [*nobody.values(), *two.values()])
+        yield Budget("mean seconds without a leader, by members", row, by_size("no leader", fault))
+        yield Budget(
+            "mean seconds with two leaders, by members", row, by_size("two leaders", fault)
+        )
+
+    run = sim("agreement --nodes 100 --seeds 10", is_slow=True)
+    table = "seconds in which the lists differ, by members"
+    for row in (
+        "a new leader joins",
+        "the leader crashes",
+        "a third is cut off",
+        "the partition ends",
+    ):
+        yield Budget(table, row, {100: run.cell("views differ", after=row)})
+
+
+def blocked_udp() -> Entries:
+    options = "--seeds 10 --length 600s --against swim"
+    runs = {n: sim(f"udp-blocked --nodes {n} {options}", is_slow=n > 8) for n in (8, 100)}
+    tables = {
+        "dead everywhere": "blocked UDP: seconds until all report a silent host, by members",
+        "a join": "blocked UDP: seconds until all know of a join, by members",
+        "sent": "blocked UDP: B/s of each, by members",
+    }
+    for after, where in [("| everywhere |", "everywhere"), ("| at one member |", "at one")]:
+        cells = [run.cell(column, blocked=where) for column in tables for run in runs.values()]
+        yield Passage(after, cells)
+    for where in ("everywhere, 20 % loss", "between halves", "between halves, 20 % loss"):
+        for column, table in tables.items():
+            yield Budget(
+                table, where, {n: it.cell(column, blocked=where) for n, it in runs.items()}
+            )
+
+
+def faults() -> Entries:
+    table = "faults among 1,000"
+    run = sim("loss --nodes 1000 --loss 0.2 --seeds 1 --against swim", is_slow=True)
+    yield Budget(table, "20 % loss", {"false_deaths": run.cell("live declared dead")})
+
+    run = sim("rapid --nodes 1000 --seeds 1 --against swim", is_slow=True)
+    for row in ("80 % ingress loss", "80 % egress loss"):
+        marked = run.cell("all marked everywhere", fault=row)
+        yield Budget(table, row, {"seconds_until_degraded": marked})
+
+    table, engine = "Lifeguard's anomalies", "swim-engine"
+    run = sim("lifeguard --against swim", is_slow=True)
+    deaths, sent = (run.cell(column, contender=engine) for column in ("FP", "bytes"))
+    yield Passage("bare engines report", [deaths, sent])
+    median, tail = (run.cell(f"first, {it}", contender=engine) for it in ("median", "99 %"))
+    yield Budget(table, "seconds until the first report", {"median": median, "p99": tail})
+    run = sim("lifeguard --quick")
+    deaths, sent = (run.cell(column, contender=engine) for column in ("FP", "bytes"))
+    yield Budget(table, "among 32", {"false_deaths": deaths, "percent_of_bytes": sent})
+
+
+def joins() -> Entries:
+    run = sim("join --nodes 1000 --seeds 10 --against swim", is_slow=True)
+    yield Passage("| time until all know it |", [run.cell("all know it")])
+
+    columns = {"seconds": "all know all", "kB": "sent", "streams": "streams"}
+    run = sim("mass-join --nodes 1000", is_slow=True)
+    yield Passage("bytes and streams of each |", [run.cell(it) for it in columns.values()])
+    run = sim("mass-join --nodes 250")
+    cells = {name: run.cell(column) for name, column in columns.items()}
+    yield Budget("each agent in a mass join", "among 250", cells)
+
+    test = Command("cargo test --test it -- --nocapture soon_after_a_deployment")
+    ratios = [test.printed(f"{it}: # times") for it in ("idle", "with writes")]
+    yield Passage("with a write each second |", ratios)
+
+    run = sim("partition --nodes 1000 --seeds 1", is_slow=True)
+    yield Passage("| time until all agree again |", [run.cell("one view")])
+
+    table = "seconds for joins among 2,000"
+    run = sim("convergence --nodes 2000 --seeds 5 --against swim-quic", is_slow=True)
+    udp, quic = (run.cell("join: all", contender=it) for it in ("swim", "swim-quic"))
+    yield Budget(table, "one joins", {"udp": udp, "quic": quic})
+    run = sim("slow-seed --seeds 1", is_slow=True)
+    yield Budget(table, "all join one slow seed", {"udp": run.cell("all know all")})
+
+
+def events() -> Entries:
+    small = sim("events --nodes 32 --seeds 1", is_slow=True)
+    large = sim("events --nodes 1000 --seeds 1", is_slow=True)
+    for after, run, rate, unit in [
+        ("| 1,000 | 0.1 |", large, 0.1, 1),
+        ("| 1,000 | 10 |", large, 10, 1e3),
+        ("| 32 | 200 |", small, 200, 1e3),
+        ("| 32 | 2,000 |", small, 2000, 1e6),
+    ]:
+        times = [run.cell(column, events=rate) for column in ("all heard it", "slowest")]
+        yield Passage(after, [*times, run.cell("sent", events=rate).divided_by(unit)])
+
+
+def keys() -> Entries:
+    run = Command("cargo run --release -p swim-chitchat", is_slow=True)
+
+    def both(row: str) -> list[Figure]:
+        return [run.printed(rf"{row} \| #"), run.printed(rf"{row} \|[^|]*\| #")]
+
+    places = {10: "#", 100: r"\d+ / #", 300: r"\d+ / \d+ / #"}
+    base = run.printed(r"/ 300 \| #")
+    for row, cell in [("swim", r"/ 300 \|"), ("chitchat", r"/ 300 \|[^|]*\|")]:
+        idle = {n: run.printed(f"{cell} {it}").relative_to(base) for n, it in places.items()}
+        yield Budget("idle traffic relative to swim among 10, by members", row, idle)
+
+    small, large = both("bytes that it has received"), both("9 MB from 10 members")
+    # chitchat takes no seed for its choice of peers, so only our times repeat.
+    yield Passage("all members have a new key |", both("one key is seen by all")[:1])
+    yield Passage("9 MB of ten members |", [small[0], large[0]])
+    yield Passage("heap for 1 MB of keys |", both("heap for 1 MB of data"))
+    yield Passage("writes 100 bytes a second |", both("sent per member"))
+    table = "delivery of keys and requests"
+    yield Budget(table, "seconds for 1 MB at 5 % loss", {"swim": both("with 5 % loss")[0]})
+
+    test = "cargo test --release -p swim-cluster --features kv --test it delivery"
+    delivery = Command(f"{test} -- --ignored --nocapture", is_slow=True)
+    yield Passage("members in three zones sends", [delivery.printed(r"in three zones \| #")])
+    for link in ("over 1 Mbit/s", "over 64 kbit/s"):
+        time, sent = (
+            delivery.printed(rf"{link} \| # s"),
+            delivery.printed(f"{link} .* with # times"),
+        )
+        yield Budget(table, f"900 kB {link}", {"seconds": time, "times_the_bytes": sent})
+    slowest = delivery.printed("of 80 ms .* takes # ms")
+    yield Budget(table, "requests at a round trip of 80 ms", {"slowest_ms": slowest})
+
+
+def heap() -> Entries:
+    # With `-p swim-budgets`, Cargo would not reuse what `cargo test` has built.
+    tests = "memory::protocol_ nodes:: memory_in_proportion one_service_takes"
+    run = Command(f"cargo test --test it -- --nocapture {tests}")
+
+    each = "protocol, .* members: # bytes each"
+    yield Passage(
+        "| each member in the protocol alone |", [run.printed(each, min), run.printed(each)]
+    )
+    node = run.printed("a node takes # bytes").divided_by(1024)
+    yield Passage("| a node with keys and requests |", [node])
+    member = run.printed("and each member #").divided_by(1000)
+    yield Passage("| each member of a small cluster, with a zone |", [member])
+    yield Passage("from 2,000 to 10,000 |", [run.printed("a further member takes #")])
+    yield Passage("reads each `MemberInfo` |", [run.printed("and # with its MemberInfo")])
+
+    def multiples(kinds: str) -> dict[str, Figure]:
+        places = {"kept": r"\[#,", "arriving": ", #,", "answering": r", #\]"}
+        return {name: run.printed(f"(?:{kinds}): kept.*{it}") for name, it in places.items()}
+
+    for after, kinds in [
+        ("two tags and one pair of metadata |", "ordinary"),
+        ("| the smallest |", "one name|a name each|shortest by hand"),
+    ]:
+        yield Passage(after, [*multiples(kinds).values()])
+    for row, kinds in [
+        ("64 tags or pairs of metadata", "short tags|distinct tags|long tags|empty metadata"),
+        ("invalid values", "no JSON|a list|too many tags|too much metadata"),
+    ]:
+        yield Budget("heap of services, as a multiple of their size", row, multiples(kinds))
+    size, used = run.printed("one service of # bytes"), run.printed("one service of .*: # bytes")
+    yield Budget("bytes of a member", "with a single service", {"size": size, "heap": used})

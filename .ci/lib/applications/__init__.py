@@ -1,1 +1,0 @@
-"""Real applications of Consul, which .ci/applications runs against an agent."""

@@ -1,1 +1,0 @@
-"""Tests of the API for the clients of Consul. Run by .ci/consul."""

@@ -1,1 +1,0 @@
-"""Tests of the OpenAPI description, run by .ci/openapi."""
