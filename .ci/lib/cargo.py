@@ -35,7 +35,7 @@ def program_of_checkout() -> Path:
     """Returns the program that the variable SWIM names, or else builds one as `cargo test` does."""
     if not os.environ.get("SWIM"):
         cargo(ROOT, "build", "--bin", "swim", "--examples")
-    return Path(os.environ.get("SWIM") or TARGET / "debug/swim")
+    return Path(os.environ.get("SWIM") or TARGET / "debug/swim").resolve()
 
 
 def packages(workspace: Path, *, only_default: bool = False) -> dict[str, Json]:

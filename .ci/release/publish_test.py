@@ -1,4 +1,4 @@
-"""Tests the parts of `tools/release/publish` that need no registry. `.ci/release/packages` has the rest."""
+"""Tests the parts of `tools/release/publish` that need no registry. `packages` has the rest."""
 
 from __future__ import annotations
 

@@ -89,8 +89,8 @@ impl Default for Stopwatch {
 }
 
 impl Stopwatch {
-    /// Returns the time that some work takes. `.ci/budgets/instructions` counts the instructions in this
-    /// function.
+    /// Returns the time that some work takes. `.ci/budgets/instructions` counts the instructions in
+    /// this function.
     #[inline(never)]
     pub fn time(&self, work: impl FnOnce()) -> Duration {
         let start = Instant::now();

@@ -1,5 +1,5 @@
-//! The example `bare` forms a cluster alone and with nodes, on virtual time. `.ci/api/compatibility`
-//! runs it as a process beside agents.
+//! The example `bare` forms a cluster alone and with nodes, on virtual time.
+//! `.ci/api/compatibility` runs it as a process beside agents.
 
 use std::net::SocketAddr;
 use std::time::Duration;

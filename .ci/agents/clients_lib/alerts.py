@@ -74,7 +74,6 @@ def try_fault(swim: str, network: str, fault: str) -> None:
 
 
 def main(swim: str) -> None:
-    subprocess.run(("ip", "link", "set", "lo", "up"), check=True)
     with ThreadPoolExecutor() as pool:
         runs = [pool.submit(try_fault, swim, f"127.0.{n}.", it) for n, it in enumerate(FAULTS, 1)]
         for run in runs:

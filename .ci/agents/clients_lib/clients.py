@@ -135,7 +135,6 @@ def run(lab: Lab, stack: contextlib.ExitStack, names: list[str]) -> None:
 
 
 def main(swim: str, *names: str) -> None:
-    subprocess.run(("ip", "link", "set", "lo", "up"), check=True)
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 4_096), most))
     with Lab(swim) as lab, lab.logs_on_failure(), contextlib.ExitStack() as stack:

@@ -14,7 +14,7 @@ from .sources import Figure
 FILE = "benches/budgets/figures.toml"
 HEADER = """\
 # Figures that repeat: budgets against regressions, and the points of the plots in docs/results.md.
-# `.ci/budgets/figures accept` writes this file from the budgets in .ci/budgets/figures_lib/entries.py.
+# `.ci/budgets/figures accept` writes this file from .ci/budgets/figures_lib/entries.py.
 """
 
 # A table, a row and a column.

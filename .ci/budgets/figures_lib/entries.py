@@ -3,8 +3,8 @@
 A `Passage` is a place in the manual, for a figure by which users choose or size. A `Budget` is a
 row of the data file, for a figure that only guards against regressions or is drawn in a plot.
 
-To add one, yield it below and run `.ci/budgets/figures accept --only WORDS_OF_ITS_COMMAND`. A passage first
-needs a number in its page, whose decimals say how to round.
+To add one, yield it below and run `.ci/budgets/figures accept --only WORDS_OF_ITS_COMMAND`. A
+passage first needs a number in its page, whose decimals say how to round.
 
 `--against swim` leaves out a scenario's other contenders. A size gives the same figures alone as
 in a list, so the large ones have commands of their own.

@@ -1,8 +1,8 @@
 //! Runs one hot operation, so that callgrind can count its instructions. Without an argument, lists
 //! the operations, each with the divisor of its count.
 //!
-//! `.ci/budgets/instructions` runs this and compares the counts with `instructions.toml`. Only the work
-//! inside a [`Stopwatch`] counts. Load on the machine does not change the counts.
+//! `.ci/budgets/instructions` runs this and compares the counts with `instructions.toml`. Only the
+//! work inside a [`Stopwatch`] counts. Load on the machine does not change the counts.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,5 @@
-//! Tests of the OpenAPI description. `.ci/agents/openapi` compares it with the responses of an agent.
+//! Tests of the OpenAPI description. `.ci/agents/openapi` compares it with the responses of an
+//! agent.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

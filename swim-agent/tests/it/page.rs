@@ -1,4 +1,5 @@
-//! Tests of the web page's files without a browser. `.ci/agents/browser` tests the page in a browser.
+//! Tests of the web page's files without a browser. `.ci/agents/browser` tests the page in a
+//! browser.
 
 use std::net::SocketAddr;
 
