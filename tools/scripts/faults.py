@@ -302,4 +302,3 @@ def latency(world):
 
 
 CASES = [partition, deaf, udp_all, verdicts, bridge, clock, address, lease, disk, latency]
-QUICK = [partition, deaf, udp_all, verdicts, bridge, address, lease, disk]

@@ -2,7 +2,7 @@
 """Tests eight real agents in network namespaces with faults of networks and hosts.
 
     cargo build --release
-    tools/scripts/netns.py [--only CASE...] [--quick] [--quic] [--logs DIR] [--binary target/debug/swim]
+    tools/scripts/netns.py [--only CASE...] [--quic] [--logs DIR] [--binary target/debug/swim]
 
 The hosts use bridges, veth and nftables, all within one outer namespace of this script. One cluster
 runs through all cases. After each case, all eight views must be equal, and no live member may be
@@ -25,7 +25,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
-from faults import CASES, FALSE_DEATH, QUICK, count
+from faults import CASES, FALSE_DEATH, count
 from hosts import LIMIT, Host, Network, wait_for_agreement
 
 from lab import Lab, sandbox, seconds_until
@@ -131,7 +131,8 @@ def run_case(world, case):
     what, errors = case(world)
     world.restore()
     verdict = "ok" if errors is not None else "skipped"
-    errors = errors or []
+    if errors is None:
+        errors = [what] if sandbox.report_skipped(what) else []
     if wait_for_agreement(world.hosts) is None:
         errors.append(f"views differ after {LIMIT} s: " + str({host.name: host.states() for host in world.hosts}))
     late = sum(times - world.late_before.get(life, 0) for life, times in world.late().items())
@@ -154,14 +155,13 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--binary", default="target/release/swim")
     parser.add_argument("--only", nargs="+", choices=named, metavar="CASE", help=" ".join(named))
-    parser.add_argument("--quick", action="store_true", help="run a few cases, in less than three minutes")
     parser.add_argument("--quic", action="store_true", help="connect the agents by QUIC, with certificates")
     parser.add_argument("--logs", type=Path, help="directory for the agents' logs, which are deleted otherwise")
     args = parser.parse_args()
     if not os.access(args.binary, os.X_OK):
         sys.exit(f"{args.binary} is not executable: run cargo build --release, or set --binary")
     sandbox.isolate()
-    cases = [named[name] for name in args.only] if args.only else QUICK if args.quick else CASES
+    cases = [named[name] for name in args.only] if args.only else CASES
     with Lab(args.binary, args.logs) as session:
         world = World(session)
         if args.quic:
