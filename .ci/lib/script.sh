@@ -1,5 +1,5 @@
 # The start of a shell script in .ci: it changes to the root of the checkout, and sets the paths.
-cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit
 target=${CARGO_TARGET_DIR:-target}
 [[ $target == /* ]] || target=$PWD/$target
 debian=$target/tools/debian

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from applications_lib.site import Site
 from lab import wait
-from lib.client_files import script
+from lib.manual import block
 
 VAULT = {"VAULT_ADDR": "http://127.0.0.1:8200", "VAULT_TOKEN": "trial", "VAULT_MAX_RETRIES": "0"}
 ROOT = """
@@ -39,7 +39,7 @@ def try_renewal(site: Site) -> None:
     programs.mkdir()
     (programs / "swim").symlink_to(site.lab.program)
     env = os.environ | VAULT | {"PATH": f"{programs}:{os.environ['PATH']}"}
-    renewal = script("certificates.md", "pki/issue/")
+    renewal = block("tasks/certificates", "pki/issue/")
 
     def shell(commands: str) -> subprocess.CompletedProcess[str]:
         command = ["sh", "-c", commands]
@@ -57,7 +57,7 @@ def try_renewal(site: Site) -> None:
     server = ["vault", "server", "-dev", "-dev-root-token-id=trial", "-dev-no-store-token"]
     site.lab.start("vault", server)
     wait("Vault is up", lambda: shell("vault secrets enable -path=root pki").returncode == 0)
-    run(ROOT + NEW_ISSUER.format("first") + script("certificates.md", "pki/roles/"))
+    run(ROOT + NEW_ISSUER.format("first") + block("tasks/certificates", "pki/roles/"))
     run(renewal)
     assert files(folder)["web-1.key"][0] == 0o600
 

@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from lab import Agent, Failure, Lab, http_client, wait
 from lib.cargo import ROOT
-from lib.client_files import configuration, replaced
+from lib.manual import configuration, replaced
 
 # The hosts that each fault takes from the first three, and the alerts that must fire.
 FAULTS = {

@@ -19,7 +19,7 @@ from collections.abc import Callable
 
 from lab import Agent, Failure, Lab, http_client, wait
 from lab.waiting import LIMIT
-from lib.client_files import configuration
+from lib.manual import configuration
 
 BLOCKING_QUERIES = 1_000
 Ports = Callable[[], set[int]]

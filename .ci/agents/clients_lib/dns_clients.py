@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from lab import Agent, Failure, Lab, http_client, wait
 from lab.waiting import LIMIT
-from lib.client_files import configuration, replaced
+from lib.manual import configuration, replaced
 
 MEMBER = "web1.example.com"
 INSTANCES = 500

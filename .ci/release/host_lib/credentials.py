@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 
 from host_lib.guest import ADDRESS
-from host_lib.manual import block
 from host_lib.site import PROFILE, Site
 from lab import wait
+from lib.manual import block
 
 
 def keyring(site: Site) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import shlex
 
-from host_lib.manual import block
 from host_lib.site import DROP_INS, Site
+from lib.manual import block
 
 # Commands that a stricter sandbox would break.
 ORDINARY = "uptime && free && pgrep -u messagebus && nice ionice -c 3 true"

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from host_lib import packages
-from host_lib.manual import block
 from host_lib.site import DROP_INS, Site
+from lib.manual import block
 
 # The drop-in that the unit of 0.6.0 advises.
 CREDENTIAL = "[Service]\nLoadCredential=token:/etc/swim/operator.token\n"

@@ -9,10 +9,9 @@ from pathlib import Path
 
 from host_lib import packages
 from host_lib.guest import ADDRESS, LIMIT, Guest
-from host_lib.manual import block
 from lab import Agent, Lab, Network, wait
 from lib.cargo import ROOT
-from lib.client_files import replaced
+from lib.manual import block, replaced
 
 PEERS = ("10.9.0.1", "10.9.0.2")
 # Longer than the unit's WatchdogSec, and than a restart under emulation.

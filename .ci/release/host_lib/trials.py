@@ -8,7 +8,7 @@ import subprocess
 
 from host_lib.site import Site
 from lib.cargo import ROOT
-from lib.client_files import replaced
+from lib.manual import replaced
 
 CHECKOUT = "/srv/checkout"
 FILES = (".cargo", ".ci/agents", ".ci/lib", "Cargo.toml", "deploy", "docs")
