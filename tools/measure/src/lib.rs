@@ -26,12 +26,6 @@ impl Thread {
     }
 }
 
-/// Returns the processor time of all living threads of this process.
-pub fn cpu() -> Option<Duration> {
-    let threads = read_dir("/proc/self/task").ok()?;
-    Some(threads.flatten().filter_map(|thread| Thread(Some(thread.path())).cpu()).sum())
-}
-
 /// Returns the resident memory of this process in KiB.
 pub fn resident() -> Option<u64> {
     let status = read_to_string("/proc/self/status").ok()?;
