@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use swim_core::{MemberIdx, MemberState, Stamp, Time};
 
-use super::trial::{Trial, mean, or_never, run_all, total};
+use super::trial::{Trial, mean, or_never, pooled, run_all, total};
 use super::{Defaults, Flag, Scenario, Settings};
 use crate::contender::Experiment;
 use crate::network::Network;
 use crate::node::{Io, Node};
 use crate::report::{Cell, Report, Table};
+use crate::statistics::Sample;
 use crate::world::{Moment, Observer, World};
 
 pub(super) static EVENTS: Scenario = Scenario {
@@ -53,6 +54,8 @@ pub struct EventsOutcome {
     pub all: Option<f64>,
     /// Seconds until all had received the slowest event.
     pub slowest: Option<f64>,
+    /// Seconds until all had received each accepted event. They are infinite for a lost one.
+    pub times: Sample,
     /// Events that a node received twice.
     pub repeated: u64,
     /// Events that a node received after one that they had caused.
@@ -168,6 +171,7 @@ impl Experiment for Events {
             half: log.percentile(50, |delivery| delivery.half),
             all: log.percentile(50, |delivery| delivery.all),
             slowest: log.percentile(100, |delivery| delivery.all),
+            times: log.deliveries.values().map(|delivery| or_never(delivery.all)).collect(),
             repeated: log.repeated,
             disorder: log.disorder,
             suspicions: log.suspicions,
@@ -224,6 +228,8 @@ fn events(settings: &Settings) -> Report {
         ("heard", "%"),
         ("half heard it", "s"),
         ("all heard it", "s"),
+        ("all, median", "s"),
+        ("all, 99 %", "s"),
         ("slowest", "s"),
         ("twice", ""),
         ("out of order", ""),
@@ -233,6 +239,7 @@ fn events(settings: &Settings) -> Report {
     ];
     let mut table = Table::new("Events", columns);
     for (trial, runs) in trials.iter().zip(run_all(settings, "events", &trials)) {
+        let times = pooled(&runs, |it| it.times.values());
         table.row([
             Cell::count(trial.nodes.into()),
             Cell::number(
@@ -243,6 +250,8 @@ fn events(settings: &Settings) -> Report {
             mean(&runs, 3, |it| 100.0 * it.delivered),
             mean(&runs, 2, |it| or_never(it.half)),
             mean(&runs, 2, |it| or_never(it.all)),
+            Cell::number(times.median(), 2),
+            Cell::number(times.percentile(99.0), 2),
             mean(&runs, 2, |it| or_never(it.slowest)),
             total(&runs, |it| it.repeated),
             total(&runs, |it| it.disorder),
@@ -253,8 +262,8 @@ fn events(settings: &Settings) -> Report {
     }
     settings.note_conditions(&mut table);
     table.note(format!(
-        "Events of {BYTES} bytes by random members over {} s. Half and all: medians over events. ∞: \
-         not within {} s after the last.",
+        "Events of {BYTES} bytes by random members over {} s. Heard it: the mean of each run's \
+         median. Median and 99 %: of the events of all runs. ∞: not within {} s after the last.",
         settings.length.as_secs_f64(),
         LIMIT.as_secs()
     ));

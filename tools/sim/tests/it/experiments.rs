@@ -63,6 +63,7 @@ fn events_reach_all_members_once_and_in_order() {
     let outcome = run(&events, 1);
     assert_eq!((outcome.delivered, outcome.rejected, outcome.disorder), (1.0, 0, 0), "{outcome:?}");
     assert_eq!(outcome.repeated, 0);
+    assert_eq!((outcome.times.len(), Some(outcome.times.max())), (200, outcome.slowest));
     assert!(outcome.half <= outcome.all && outcome.all <= outcome.slowest, "{outcome:?}");
     assert!(outcome.all.is_some_and(|seconds| seconds < 2.0), "{outcome:?}");
     assert_eq!((outcome.suspicions, outcome.deaths), (0, 0));
