@@ -105,11 +105,15 @@ def foca() -> Entries:
 
 
 def leader() -> Entries:
-    runs = {n: sim(f"leadership --nodes {n}", is_slow=n > 5) for n in (5, 100)}
+    runs = {n: sim(f"leadership --nodes {n}", is_slow=n > 5) for n in (5, 32, 100)}
 
     def by_size(column: str, fault: object) -> dict[int, Figure]:
-        return {n: run.cell(column, fault=fault) for n, run in runs.items()}
+        return {n: runs[n].cell(column, fault=fault) for n in (5, 100)}
 
+    def published(*columns: str, **where: object) -> list[Figure]:
+        return [runs[n].cell(column, **where) for column in columns for n in (5, 32)]
+
+    yield Passage("of all these faults, nobody led for", published("longest", "longest 2"))
     for row, fault in [
         ("other members pause or restart", ("a follower pauses", "a follower restarts")),
         ("other members are cut off", "followers are cut off"),
@@ -117,8 +121,7 @@ def leader() -> Entries:
         ("the leader pauses", "the leader pauses"),
         ("the leader is cut off with a minority", "the leader's side is cut off"),
     ]:
-        nobody, two = by_size("longest", fault), by_size("longest 2", fault)
-        yield Passage(f"| {row} |", [*nobody.values(), *two.values()])
+        yield Passage(f"| {row} |", published("none, 95 %", "two, 95 %", fault=fault))
         yield Budget("mean seconds without a leader, by members", row, by_size("no leader", fault))
         yield Budget(
             "mean seconds with two leaders, by members", row, by_size("two leaders", fault)
@@ -179,8 +182,8 @@ def joins() -> Entries:
     yield Passage("| time until all know it |", [run.cell("all know it")])
 
     columns = {"seconds": "all know all", "kB": "sent", "streams": "streams"}
-    run = sim("mass-join --nodes 1000", is_slow=True)
-    yield Passage("bytes and streams of each |", [run.cell(it) for it in columns.values()])
+    run = sim("mass-join --nodes 1000 --seeds 3", is_slow=True)
+    yield Passage("streams of each, as means |", [run.cell(it) for it in columns.values()])
     run = sim("mass-join --nodes 250")
     cells = {name: run.cell(column) for name, column in columns.items()}
     yield Budget("each agent in a mass join", "among 250", cells)
@@ -189,8 +192,10 @@ def joins() -> Entries:
     ratios = [test.printed(f"{it}: # times") for it in ("idle", "with writes")]
     yield Passage("with a write each second |", ratios)
 
+    run = sim("partition --nodes 100 --seeds 10", is_slow=True)
+    yield Passage("| median time until all agree again |", [run.cell("median")])
     run = sim("partition --nodes 1000 --seeds 1", is_slow=True)
-    yield Passage("| time until all agree again |", [run.cell("one view")])
+    yield Passage("| that time in a single run |", [run.cell("one view")])
 
     table = "seconds for joins among 2,000"
     run = sim("convergence --nodes 2000 --seeds 5 --against swim-quic", is_slow=True)
@@ -201,15 +206,15 @@ def joins() -> Entries:
 
 
 def events() -> Entries:
-    small = sim("events --nodes 32 --seeds 1", is_slow=True)
-    large = sim("events --nodes 1000 --seeds 1", is_slow=True)
+    small = sim("events --nodes 32 --seeds 3", is_slow=True)
+    large = sim("events --nodes 1000 --seeds 3", is_slow=True)
     for after, run, rate, unit in [
         ("| 1,000 | 0.1 |", large, 0.1, 1),
         ("| 1,000 | 10 |", large, 10, 1e3),
         ("| 32 | 200 |", small, 200, 1e3),
         ("| 32 | 2,000 |", small, 2000, 1e6),
     ]:
-        times = [run.cell(column, events=rate) for column in ("all heard it", "slowest")]
+        times = [run.cell(column, events=rate) for column in ("all, median", "all, 99 %")]
         yield Passage(after, [*times, run.cell("sent", events=rate).divided_by(unit)])
 
 
