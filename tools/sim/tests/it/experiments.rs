@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use swim_core::MemberIdx;
-use swim_sim::contender::{Contender, ENGINE, Experiment};
+use swim_sim::contender::{Contender, Experiment};
 use swim_sim::network::{Latency, Network};
 use swim_sim::node::Node as _;
 use swim_sim::nodes::swim::{Setup, SwimNode};
 use swim_sim::scenarios::{
-    Agreement, Anomalies, AntiEntropy, Boot, Churn, Cluster, Difference, Dissemination, Events,
-    Fault, Join, Load, Machines, MassJoin, Partition, Rapid, Rolling,
+    Agreement, Anomalies, Boot, Cluster, Dissemination, Events, Fault, Join, Load, Machines,
+    MassJoin, Partition, Rapid,
 };
 use swim_sim::world::{Cpu, World};
 
@@ -157,42 +157,6 @@ fn members_agree_again_after_each_change() {
         assert!(cut_off < 20.0, "seed {seed}: {outcome:?}");
         // After the partition, both leaders stay until the members of the other side are stable.
         assert!(outcome.healing.leader > 5.0, "seed {seed}: {outcome:?}");
-    }
-}
-
-#[test]
-fn graceful_restarts_cause_no_false_deaths() {
-    let (every, down) = (secs(20), secs(2));
-    let rolling = Rolling { nodes: 8, network: network(), every, down, graceful: true };
-    let outcome = run(&rolling, 1);
-    assert_eq!(outcome.false_deaths, 0);
-    assert_eq!(outcome.back.len(), 8);
-}
-
-#[test]
-fn views_are_correct_after_the_churn_ends() {
-    let churn = Churn { nodes: 12, network: network(), every: secs(5), length: secs(30) };
-    let outcome = run(&churn, 1);
-    assert!(outcome.stale > 0.0, "a crash is not known at once");
-    assert!(outcome.settled.is_some() && outcome.false_deaths == 0, "{outcome:?}");
-}
-
-#[test]
-fn exchange_of_views_removes_all_differences() {
-    let exchange = |name, differences, difference, seed| {
-        run_with(name, &AntiEntropy { nodes: 40, differences, difference }, seed)
-    };
-    let in_sync = exchange(ENGINE, 0, Difference::Restarts, 0);
-    assert_eq!((in_sync.packets, in_sync.agreed), (1, true));
-    assert!(in_sync.bytes.is_some_and(|bytes| bytes <= 64), "{in_sync:?}");
-    for difference in [Difference::Restarts, Difference::Newcomers] {
-        for (name, seed) in [(ENGINE, 0), (ENGINE, 1), ("memberlist", 0), ("memberlist", 1)] {
-            let outcome = exchange(name, 10, difference, seed);
-            assert!(outcome.agreed, "{name} {difference:?} {seed}: {outcome:?}");
-        }
-    }
-    for name in ["foca", "swim2002"] {
-        assert_eq!(exchange(name, 1, Difference::Newcomers, 0).bytes, None, "{name}");
     }
 }
 

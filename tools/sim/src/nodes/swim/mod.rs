@@ -320,19 +320,6 @@ impl Node for SwimNode {
         stamp
     }
 
-    fn exchange(&mut self, now: Time, with: MemberIdx, io: &mut Io<SwimPacket>) {
-        if self.push_pull.is_some() {
-            return self.push_pull_with(now, with, io);
-        }
-        if !self.setup.options.mechanisms.anti_entropy {
-            return;
-        }
-        let first = io.sent.len();
-        self.call_engine(None, io, |engine, out| engine.start_sync(now, out));
-        // The engine chose a random member.
-        io.sent[first..].iter_mut().for_each(|sent| sent.to = with);
-    }
-
     fn state(&self, member: MemberIdx) -> Option<MemberState> {
         self.engine.state(member)
     }

@@ -71,7 +71,7 @@ impl SwimNode {
     }
 
     /// Sends this node's view to a member, and requests the member's view.
-    pub(super) fn push_pull_with(&mut self, now: Time, member: MemberIdx, io: &mut Io<SwimPacket>) {
+    fn push_pull_with(&mut self, now: Time, member: MemberIdx, io: &mut Io<SwimPacket>) {
         let first = io.sent.len();
         self.call_engine(None, io, |engine, out| {
             let source = Source { member: Some(member), address: member };
