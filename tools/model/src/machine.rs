@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use swim_core::{Connection, Incarnation, MemberIdx, MemberState, Reason, Time};
-use swim_sim::invariants::Observed;
 use swim_sim::node::{Io, Node};
 use swim_sim::nodes::swim::{Item, SwimNode, SwimPacket};
 
@@ -103,7 +102,7 @@ impl Machine {
 
     /// Returns the state and the incarnation of a member in the node's view.
     pub(crate) fn record_of(&self, member: MemberIdx) -> Option<(MemberState, Incarnation)> {
-        self.node.state(member).zip(self.node.incarnation_of(member))
+        self.node.state(member).zip(self.node.engine().incarnation_of(member))
     }
 
     /// Returns the hash of all state that affects the node's next steps.
@@ -132,7 +131,7 @@ impl Machine {
 
     fn check_deaths(&mut self, mistake: Mistake, observations: &mut Observations) {
         for (member, tombstone) in (0..).map(MemberIdx).zip(&mut self.tombstones) {
-            let record = self.node.state(member).zip(self.node.incarnation_of(member));
+            let record = self.node.state(member).zip(self.node.engine().incarnation_of(member));
             let Some((state, incarnation)) = record else { continue };
             let incarnation = mistake.reported_incarnation(incarnation);
             if state.is_live() {

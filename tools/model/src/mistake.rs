@@ -2,7 +2,6 @@
 //! nothing in these nodes, it would find nothing in a wrong engine either.
 
 use swim_core::{Accusers, Incarnation, MemberIdx, MemberState, Removal, Rumor, Time};
-use swim_sim::invariants::Observed;
 use swim_sim::node::{Io, Node, Via};
 use swim_sim::nodes::swim::{Item, Mark, SwimNode, SwimPacket};
 
@@ -74,7 +73,7 @@ impl Mistake {
 }
 
 fn record_of(node: &SwimNode, member: MemberIdx) -> Option<(MemberState, Incarnation)> {
-    node.state(member).zip(node.incarnation_of(member))
+    node.state(member).zip(node.engine().incarnation_of(member))
 }
 
 fn pings(io: &Io<SwimPacket>) -> Vec<(MemberIdx, u64)> {

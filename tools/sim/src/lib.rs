@@ -11,7 +11,6 @@
 
 pub mod cli;
 pub mod contender;
-pub mod invariants;
 pub mod network;
 pub mod node;
 pub mod nodes {

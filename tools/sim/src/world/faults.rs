@@ -3,7 +3,7 @@
 use swim_core::{MemberIdx, MemberState, Stamp, Time};
 
 use super::slot::{Clock, Cpu, NEVER, Slot};
-use super::{Condition, Moment, Observer, World};
+use super::{Condition, Observer, World};
 use crate::node::Node;
 
 impl<N: Node, W: Observer<N>> World<N, W> {
@@ -174,6 +174,5 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         truth.condition = condition;
         truth.since = now;
         self.add_to_trace(u64::from(node.0) << 8 | 2 | (condition as u64) << 4);
-        self.observer.condition_changed(Moment { now: self.now, truth: &self.truth }, node);
     }
 }

@@ -4,10 +4,10 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
 
 use swim_core::{MemberIdx, Options};
-use swim_sim::invariants::{Checker, Limits, TimeLimits};
 use swim_sim::node::{Io, Node};
 use swim_sim::nodes::swim::{Setup, SwimNode};
 use swim_sim::nodes::whole::{WholeNode, WirePacket};
+use swim_sim::oracle::Oracle;
 use swim_sim::world::{Moment, Observer, World};
 
 use crate::storm::{self, Storm};
@@ -42,10 +42,7 @@ fn trace_depends_only_on_the_seed() {
 
 #[test]
 fn observer_does_not_change_a_run() {
-    let minute = Duration::from_secs(60);
-    let within = TimeLimits { complete: minute, converged: minute };
-    let checker = Checker::new(&Limits::of(&Setup::product().options), within);
-    assert_eq!(trace(5, checker), trace(5, ()));
+    assert_eq!(trace(5, Oracle::default()), trace(5, ()));
 }
 
 /// Hashes all packets that nodes send.

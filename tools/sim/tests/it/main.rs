@@ -1,11 +1,9 @@
 //! All integration tests in one program, which links once.
 
-mod broken;
 mod cli;
 mod determinism;
 mod experiments;
 mod foca;
-mod invariants;
 mod leadership;
 mod quic;
 mod reached;

@@ -224,10 +224,6 @@ impl Node for FocaNode {
         self.foca.num_members() + usize::from(!self.left)
     }
 
-    fn queue_len(&self) -> usize {
-        self.foca.updates_backlog()
-    }
-
     fn view_hash(&self) -> u64 {
         self.view.hash
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use swim_core::{
     Accusers, Config, Connection, DigestRef, Engine, Incarnation, MemberIdx, MemberState, Message,
-    Removal, Rumor, Source, Stamp, Stats, Time, Timer, Timers, Update,
+    Removal, Rumor, Source, Stamp, Time, Timer, Timers, Update,
 };
 
 pub use packet::{Item, Mark, NoticeItem, SwimPacket};
@@ -70,11 +70,6 @@ impl SwimNode {
     /// Sets the seed of all further random numbers of the engine.
     pub fn reseed(&mut self, seed: u64) {
         self.engine.reseed(seed);
-    }
-
-    /// Returns the engine's counters.
-    pub fn stats(&self) -> &Stats {
-        self.engine.stats()
     }
 
     /// Reports the result of a stream to the engine, if it is the shipped one. The bare engine
@@ -326,10 +321,6 @@ impl Node for SwimNode {
 
     fn live_count(&self) -> usize {
         self.engine.live_count()
-    }
-
-    fn queue_len(&self) -> usize {
-        self.engine.queue_len()
     }
 
     fn view_hash(&self) -> u64 {
