@@ -1,9 +1,6 @@
 //! Replaces `files.rs` without the feature `quic`: the transport is UDP and TCP.
 
-use std::net::SocketAddr;
-
-use swim_cluster::NetTransport;
-use swim_cluster::swim_transport::BindError;
+use swim_cluster::{Node, NodeBuilder, SpawnError};
 
 use crate::settings::report::Report;
 use crate::settings::table::Settings;
@@ -17,6 +14,10 @@ impl Tls {
         let why = "this program was built without QUIC (feature quic)";
         report.error(report.place("transport"), why);
         None
+    }
+
+    pub(crate) async fn spawn(&self, _: NodeBuilder, _: Certificates) -> Result<Node, SpawnError> {
+        match *self {}
     }
 
     pub(crate) fn name_error(&self, _: &str) -> String {
@@ -33,14 +34,6 @@ impl Tls {
 pub(crate) struct Certificates(());
 
 impl Certificates {
-    pub(crate) async fn bind(
-        &self,
-        address: SocketAddr,
-        _: Option<Tls>,
-    ) -> Result<NetTransport, BindError> {
-        NetTransport::bind(address)
-    }
-
     pub(crate) fn apply(&self, tls: Tls) -> (bool, Result<(), String>) {
         match tls {}
     }

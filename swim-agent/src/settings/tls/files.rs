@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use swim_cluster::internal::file;
 use swim_cluster::keys::read_private;
-use swim_quic::internal::renewal::IdentityFiles;
+use swim_cluster::{Node, NodeBuilder, SpawnError};
+use swim_quic::internal::renewal::{Certificates, IdentityFiles};
 use swim_quic::{Identity, IdentityPart, Mode, NameRule};
 
 use crate::settings::choices::{TlsMode, TlsNames};
@@ -133,6 +134,20 @@ impl Tls {
             report.warn(Default::default(), warning);
         }
         Some(tls)
+    }
+
+    /// Starts a node over QUIC.
+    pub(crate) async fn spawn(
+        &self,
+        builder: NodeBuilder,
+        certificates: Certificates<Self>,
+    ) -> Result<Node, SpawnError> {
+        let tls = self.clone();
+        let bind = move |address| {
+            let (certificates, tls) = (certificates.clone(), tls.clone());
+            async move { certificates.bind(address, tls).await }
+        };
+        builder.bind_host_transport(bind).spawn().await
     }
 
     /// Returns the error for a member whose name the certificate does not prove.
