@@ -9,6 +9,8 @@ use crate::{MemberVersion, Node, RandomMembers, Stopwatch};
 const UPDATES: usize = 8;
 /// Number of datagrams that are created before they are timed together.
 const BATCH: u64 = 256;
+/// Versions of a member that one step may use, with its preparations.
+const SPARE_VERSIONS: u32 = 2 * BATCH as u32;
 /// Number of queued updates in a busy node; also the maximum of `swim`.
 const BUSY_QUEUE: usize = 4_096;
 /// Number of periods after which a new node has ended the work that follows its join.
@@ -78,6 +80,7 @@ pub struct Harness<N> {
     n: usize,
     /// Current version of each member; that of node 0 is not used.
     versions: Vec<u32>,
+    highest_version: u32,
     random: RandomMembers,
     stopwatch: Stopwatch,
 }
@@ -93,7 +96,8 @@ impl<N: Node> Harness<N> {
 
     fn newcomer(n: usize, joins: bool) -> Self {
         let (random, stopwatch) = Default::default();
-        Self { node: N::newcomer(n, joins), n, versions: vec![0; n + 1], random, stopwatch }
+        let versions = vec![0; n + 1];
+        Self { node: N::newcomer(n, joins), n, versions, highest_version: 0, random, stopwatch }
     }
 
     /// Creates an idle node that knows `n` members and has an empty queue.
@@ -161,16 +165,26 @@ impl<N: Node> Harness<N> {
     }
 
     fn with_new_version(&mut self, member: usize) -> MemberVersion {
-        if self.versions[member] >= N::VERSIONS {
-            // All versions are used up, so a new node replaces this one.
-            *self = Self::new(self.n);
-        }
         self.versions[member] += 1;
+        self.highest_version = self.highest_version.max(self.versions[member]);
         (member, self.versions[member])
     }
 
+    /// Replaces the node before its versions run out. Call it only between steps: a packet for the
+    /// old node would make the new one ignore all further updates of those members.
+    fn renew_if_used_up(&mut self) {
+        if self.highest_version > N::VERSIONS - SPARE_VERSIONS {
+            *self = Self::new(self.n);
+        }
+    }
+
     fn sum(&mut self, times: u64, mut one: impl FnMut(&mut Self) -> Duration) -> Duration {
-        (0..times).map(|_| one(self)).sum()
+        let mut took = Duration::ZERO;
+        for _ in 0..times {
+            self.renew_if_used_up();
+            took += one(self);
+        }
+        took
     }
 
     /// Measures pings in batches, because one takes hardly longer than reading the clock.
@@ -181,6 +195,7 @@ impl<N: Node> Harness<N> {
     ) -> Duration {
         let mut took = Duration::ZERO;
         for done in (0..times).step_by(BATCH as usize) {
+            self.renew_if_used_up();
             let pings: Vec<_> = (0..BATCH.min(times - done))
                 .map(|_| {
                     let updates = updates(self);
@@ -298,5 +313,22 @@ impl<const IS_AGENT: bool, const IS_TAGGED: bool> Harness<Member<IS_AGENT, IS_TA
             harness.drain();
             took
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::member::Swim;
+
+    #[test]
+    fn updates_stay_fresh_after_versions_run_out() {
+        let mut harness = Harness::<Swim>::new(10);
+        harness.versions.fill(Swim::VERSIONS - SPARE_VERSIONS);
+        harness.run(Operation::PingFreshBusy, 4 * BATCH);
+        let learned = |it: &Harness<Swim>| it.node.core().protocol().stats().updates_learned;
+        let before = learned(&harness);
+        harness.run(Operation::PingFresh, 10);
+        assert_eq!(learned(&harness), before + 80);
     }
 }
