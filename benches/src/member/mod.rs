@@ -53,8 +53,8 @@ pub struct Member<const IS_AGENT: bool, const IS_TAGGED: bool = false> {
 }
 
 impl<const IS_AGENT: bool, const IS_TAGGED: bool> Member<IS_AGENT, IS_TAGGED> {
-    fn driver() -> Driver {
-        Driver::new(IS_AGENT, if IS_TAGGED { &PAIRS } else { &[] })
+    fn driver(n: usize) -> Driver {
+        Driver::new(n, IS_AGENT, if IS_TAGGED { &PAIRS } else { &[] })
     }
 
     /// Returns the node.
@@ -94,7 +94,7 @@ impl<const IS_AGENT: bool, const IS_TAGGED: bool> Node for Member<IS_AGENT, IS_T
     type Decoded = Vec<GossipMessage>;
 
     fn view(n: usize) -> Vec<u8> {
-        let own = Self::driver().core.protocol().local_member().clone();
+        let own = Self::driver(n).core.protocol().local_member().clone();
         let mut view = protocol::view(1..=n);
         if let GossipMessage::Sync { members } = &mut view {
             members.iter_mut().for_each(|member| member.metadata.clone_from(&own.metadata));
@@ -109,8 +109,8 @@ impl<const IS_AGENT: bool, const IS_TAGGED: bool> Node for Member<IS_AGENT, IS_T
         packets::encode(&[view, reached])
     }
 
-    fn newcomer(_: usize, joins: bool) -> Self {
-        let mut driver = Self::driver();
+    fn newcomer(n: usize, joins: bool) -> Self {
+        let mut driver = Self::driver(n);
         driver.input(|core, now| core.join(now, vec![Lookup::new("seed", Ok(vec![address(1)]))]));
         let join = driver.take_requests().iter().find_map(|(sent, _)| Some(sent.stream?.id));
         let (codec, encoded) = (packets::codec(), BytesMut::new());

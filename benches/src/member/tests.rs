@@ -40,10 +40,11 @@ fn each_failed_probe_is_one_refuted_suspicion() {
 
 #[test]
 fn each_ping_is_answered() {
-    let mut harness = Harness::<Agent>::new(100);
+    // More than the bursts that the rate limit allows these members.
+    let (mut harness, pings) = (Harness::<Agent>::new(2), 50_000);
     let before = harness.node.wire().datagrams;
-    harness.run(Operation::Ping, 1_000);
-    assert_eq!(harness.node.wire().datagrams - before, 1_000);
+    harness.run(Operation::Ping, pings);
+    assert_eq!(harness.node.wire().datagrams - before, pings);
 }
 
 #[test]
