@@ -14,10 +14,10 @@ mod subjects {
 
 use swim_compare::Suite;
 
-/// The benchmarks that run without a filter. Each takes three seconds, and all should take three
-/// minutes.
+/// The benchmarks that run without a filter. Each takes three seconds, and all should take less
+/// than four minutes.
 const DEFAULT_SET: [&str; 3] = [
-    r"^scale/(ping, no updates|ping \+ 8 fresh|probe round.*|gossip.*|idle second)/.*/(100|1000)$",
+    r"^scale/(ping, no updates|ping \+ 8 fresh|probe round.*|gossip.*|idle second)/.*/10{1,3}$",
     r"^codec/beside prost/(ping with 8 updates|whole view)/",
     r"^transport/",
 ];

@@ -20,7 +20,7 @@ pub use node::{MemberVersion, Node, Wire};
 pub use operation::{Harness, Operation};
 
 /// Cluster sizes at which growth is measured. The last is near the default limit of a node.
-pub const SIZES: [usize; 4] = [100, 1_000, 10_000, 65_000];
+pub const SIZES: [usize; 5] = [10, 100, 1_000, 10_000, 65_000];
 
 /// Returns the address of a node.
 pub fn address(node: usize) -> SocketAddr {

@@ -53,7 +53,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// Returns the name of the operation in results.
+    /// Returns the name of the operation in the filters and baselines of criterion.
     pub fn name(self) -> &'static str {
         match self {
             Self::Ping => "ping, no updates",
@@ -69,6 +69,30 @@ impl Operation {
             Self::Decode => "decode ping + 8",
             Self::Encode => "encode ping + 8",
         }
+    }
+
+    /// Returns the name of its row in the printed tables and in `docs/results.md`.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Ping => "answer a ping",
+            Self::PingKnown => "answer a ping with 8 known updates",
+            Self::PingFresh => "answer a ping with 8 new updates",
+            Self::PingFreshBusy => "answer a ping with 8 new updates, busy",
+            Self::Probe => "start a probe",
+            Self::FailedProbe => "a failed probe",
+            Self::Gossip => "gossip 8 updates to 3 members",
+            Self::IdleSecond => "an idle second",
+            Self::Learn => "receive a member list",
+            Self::LearnAndGossip => "receive a member list and gossip it",
+            Self::Decode => "decode a ping with 8 updates",
+            Self::Encode => "encode a ping with 8 updates",
+        }
+    }
+
+    /// Returns whether all implementations have the same task. `docs/results.md` explains the
+    /// differences.
+    pub fn is_equal_work(self) -> bool {
+        matches!(self, Self::Ping | Self::PingKnown | Self::Gossip | Self::Decode | Self::Encode)
     }
 }
 

@@ -115,7 +115,7 @@ fn decode(datagram: &[u8]) -> Messages {
 }
 
 impl Node for Memberlist {
-    const NAME: &'static str = "al8n";
+    const NAME: &'static str = "memberlist-core";
     const VERSIONS: u32 = u32::MAX - 2;
     type Decoded = Messages;
 

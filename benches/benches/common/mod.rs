@@ -22,7 +22,10 @@ pub(crate) fn compare(group: &mut Group<'_>, operation: Operation, n: usize) {
 }
 
 fn bench<N: Node>(group: &mut Group<'_>, operation: Operation, n: usize) {
-    let cell = Cell::new("PROTOCOL", &format!("{} ({n} members)", operation.name()), N::NAME);
+    let mut cell = Cell::new("PROTOCOL", &format!("{} ({n} members)", operation.label()), N::NAME);
+    if N::NAME == Foca::NAME {
+        cell = cell.peer(operation.is_equal_work());
+    }
     // Created only if the benchmark is not filtered out.
     let mut harness = None;
     group.measure(BenchmarkId::new(N::NAME, n), cell, |times| {

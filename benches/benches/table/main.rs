@@ -1,16 +1,18 @@
-//! Prints all figures of one run as a Markdown table: `swim`, foca and al8n's memberlist at each
-//! cluster size, and the time of the kernel.
+//! Prints the figures of one run as Markdown: `swim` and its peers at each cluster size, the ratios
+//! of `docs/results.md`, and the time of the kernel.
 //!
-//! Run it with `cargo bench -p swim-benches --bench table [-- --quick]`. It takes two
-//! minutes, or a few seconds with `--quick`. Progress goes to stderr.
+//! Run it with `cargo bench --bench table [--features memberlist] [-- --quick]`. It takes a few
+//! minutes, or seconds with `--quick`. Progress goes to stderr.
 #![forbid(unsafe_code)]
 
 #[path = "../common/foca.rs"]
 mod foca;
 mod measure;
+#[cfg(feature = "memberlist")]
 #[path = "../common/memberlist.rs"]
 mod memberlist;
 mod render;
+mod timing;
 
 use std::fs;
 use std::process::{Command, ExitCode};
@@ -37,11 +39,18 @@ fn main() -> ExitCode {
         }
     };
     println!("{}\n", machine());
+    if !cfg!(feature = "memberlist") {
+        println!(
+            "This run leaves out memberlist-core, which is often faster than foca in large clusters. \
+             For the ratios of docs/results.md, add `--features memberlist`.\n"
+        );
+    }
     let figures = measure::all(&effort);
-    print!("{}", render::markdown(&figures));
+    print!("{}\n{}", render::figures(&figures), render::ratios(&figures, effort.sizes));
+    #[cfg(feature = "memberlist")]
     println!(
-        "\nAn empty run of tokio's scheduler takes {:.1} us. Each figure of al8n contains at least \
-         one run.",
+        "\nAn empty run of tokio's scheduler takes {:.1} us. Each figure of memberlist-core \
+         contains at least one run.",
         measure::scheduler(&effort)
     );
     let (bare, full) = (measure::kernel(&effort, 0), measure::kernel(&effort, 8));

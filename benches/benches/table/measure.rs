@@ -1,14 +1,24 @@
-//! Measures medians of many batches. The implementations take turns, so that other load on the
-//! machine affects all.
+//! Measures each row of the table on all implementations.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use swim_benches::loopback::Loopback;
 use swim_benches::member::{Agent, Swim, TaggedAgent};
 use swim_benches::{Harness, Node, Operation, Stopwatch, packets};
 
 use crate::foca::Foca;
+#[cfg(feature = "memberlist")]
 use crate::memberlist::Memberlist;
+use crate::timing::{Run, cpu_time, median, medians, medians_of_long_runs};
+
+/// The first columns of a row.
+pub(crate) const OURS: [&str; 3] = ["`NodeCore`", "agent", "agent with metadata"];
+/// The further columns.
+pub(crate) const PEERS: &[&str] = &[
+    Foca::NAME,
+    #[cfg(feature = "memberlist")]
+    Memberlist::NAME,
+];
 
 /// Amount of measurements.
 pub(crate) struct Effort {
@@ -20,11 +30,12 @@ pub(crate) struct Effort {
 
 /// One operation at one cluster size.
 pub(crate) struct Row {
-    pub(crate) name: &'static str,
+    pub(crate) name: String,
     pub(crate) members: usize,
-    /// The figures of `NodeCore`, the agent without and with metadata, foca and al8n, as far as
-    /// they were measured. They are microseconds, unless the name has another unit.
+    /// The figures of [`OURS`] and [`PEERS`], as far as they were measured.
     pub(crate) figures: Vec<f64>,
+    /// Whether the figures are microseconds. Otherwise the name has their unit.
+    pub(crate) is_time: bool,
 }
 
 /// Operations in this order, because the last one leaves updates in the queue that would disturb
@@ -50,76 +61,118 @@ pub(crate) fn all(effort: &Effort) -> Vec<Row> {
 fn of_size(each: Duration, n: usize) -> Vec<Row> {
     eprintln!("{n} members");
     let mut rows = Vec::new();
-    let mut put = |name, figures: &[f64]| {
-        rows.push(Row { name, members: n, figures: figures.to_vec() });
-    };
+    let row =
+        |name: &str, figures, is_time| Row { name: name.into(), members: n, figures, is_time };
+    let mut put = |name: &str, figures| rows.push(row(name, figures, true));
     // Each row gets new nodes of `swim`, because their virtual time and their metadata would carry
-    // over. The others take too long to fill.
-    let ours =
-        || (Harness::<Swim>::new(n), Harness::<Agent>::new(n), Harness::<TaggedAgent>::new(n));
-    let (mut foca, mut al8n) = (Harness::<Foca>::new(n), Harness::<Memberlist>::new(n));
+    // over. The peers take too long to fill.
+    let ours = || [subject::<Swim>(n), subject::<Agent>(n), subject::<TaggedAgent>(n)];
+    let mut peers = [
+        subject::<Foca>(n),
+        #[cfg(feature = "memberlist")]
+        subject::<Memberlist>(n),
+    ];
 
-    let (mut swim, mut agent, mut tagged) = ours();
-    let counts = [
-        wake_ups(&mut swim),
-        wake_ups(&mut agent),
-        wake_ups(&mut tagged),
-        wake_ups(&mut foca),
-        wake_ups(&mut al8n),
-    ];
-    put("wake-ups in an idle second", &counts);
-    let pings = [
-        swim.fresh_ping(),
-        agent.fresh_ping(),
-        tagged.fresh_ping(),
-        foca.fresh_ping(),
-        al8n.fresh_ping(),
-    ];
-    put("bytes of a ping with 8 updates", &pings.map(|(_, ping)| ping.len() as f64));
-    let changes: [Run<'_>; 3] = [
-        &mut |times| swim.change_members(times),
-        &mut |times| agent.change_members(times),
-        &mut |times| tagged.change_members(times),
-    ];
-    put("ping + 1 member with new metadata", &medians(each, changes));
-
-    let first_rounds = [
-        first_round::<Swim>(n),
-        first_round::<Agent>(n),
-        first_round::<TaggedAgent>(n),
-        median_time(each, |times| foca.run(Operation::IdleSecond, times)),
-    ];
-    put("idle second of a new node", &first_rounds);
-
+    let (wake_ups, bytes): (Vec<_>, Vec<_>) =
+        ours().iter_mut().chain(&mut peers).map(|it| (it.wake_ups(), it.ping_bytes())).unzip();
     for operation in OPERATIONS {
-        (swim, agent, tagged) = ours();
-        let runs: [Run<'_>; 5] = [
-            &mut |times| swim.run(operation, times),
-            &mut |times| agent.run(operation, times),
-            &mut |times| tagged.run(operation, times),
-            &mut |times| foca.run(operation, times),
-            &mut |times| al8n.run(operation, times),
-        ];
-        put(operation.name(), &medians(each, runs));
+        let mut ours = ours();
+        let runs = ours.iter_mut().chain(&mut peers).map(|it| it.runner(operation));
+        put(&row_name(operation), medians(each, runs.collect()));
     }
-    drop((swim, agent, tagged, foca, al8n));
-    put("learn a view, per member", &learning(each, n, true));
-    put("learn a view and gossip it, per member", &learning(each, n, false));
+    drop(peers);
+    put(&row_name(Operation::Learn), learning(each, n, true));
+    put(&row_name(Operation::LearnAndGossip), learning(each, n, false));
+    put("answer a ping with new metadata of 1 member", changes(each, n));
+    put("an idle second of a new node", ours().map(|mut it| first_round(&mut *it, n)).into());
+    rows.push(row("wake-ups in an idle second", wake_ups, false));
+    rows.push(row("bytes of a ping with 8 updates", bytes, false));
     rows
 }
 
-/// Returns the microseconds of an idle second while each probe goes to a new member, within the
-/// first hour. The work of foca does not depend on its age.
-fn first_round<N: Node>(n: usize) -> f64 {
-    let seconds = n.min(3_600) as u64;
-    let run = |_| Harness::<N>::new(n).run(Operation::IdleSecond, seconds).as_secs_f64();
-    median((0..TURNS).map(run).collect()) * 1e6 / seconds as f64
+fn row_name(operation: Operation) -> String {
+    format!("{}{}", operation.label(), if operation.is_equal_work() { "" } else { " †" })
 }
 
-/// Returns the time to run the tasks of al8n's memberlist when they have nothing to do.
+/// The [`Harness`] of any implementation.
+trait Subject {
+    fn runner(&mut self, operation: Operation) -> Run<'_>;
+    /// Returns the wake-ups in an idle second.
+    fn wake_ups(&mut self) -> f64;
+    /// Returns the size of a ping with eight updates.
+    fn ping_bytes(&mut self) -> f64;
+}
+
+impl<N: Node> Subject for Harness<N> {
+    fn runner(&mut self, operation: Operation) -> Run<'_> {
+        Box::new(move |times| self.run(operation, times))
+    }
+
+    fn wake_ups(&mut self) -> f64 {
+        let before = self.node.wake_ups();
+        self.run(Operation::IdleSecond, SECONDS);
+        (self.node.wake_ups() - before) as f64 / SECONDS as f64
+    }
+
+    fn ping_bytes(&mut self) -> f64 {
+        let updates: Vec<_> = (1..=8).map(|member| (member, 1)).collect();
+        self.node.ping(1, &updates).len() as f64
+    }
+}
+
+fn subject<N: Node + 'static>(n: usize) -> Box<dyn Subject> {
+    Box::new(Harness::<N>::new(n))
+}
+
+/// Returns the microseconds in which each of [`OURS`] handles new metadata.
+fn changes(each: Duration, n: usize) -> Vec<f64> {
+    let mut swim = Harness::<Swim>::new(n);
+    let mut agent = Harness::<Agent>::new(n);
+    let mut tagged = Harness::<TaggedAgent>::new(n);
+    let runs: Vec<Run<'_>> = vec![
+        Box::new(|times| swim.change_members(times)),
+        Box::new(|times| agent.change_members(times)),
+        Box::new(|times| tagged.change_members(times)),
+    ];
+    medians(each, runs)
+}
+
+/// Returns the microseconds of an idle second while each probe goes to a new member, within the
+/// first hour.
+fn first_round(subject: &mut dyn Subject, n: usize) -> f64 {
+    let mut run = subject.runner(Operation::IdleSecond);
+    let seconds = (n as u64).min(3_600);
+    let times = (seconds / 10).clamp(1, 60);
+    median((0..seconds / times).map(|_| run(times).as_secs_f64() * 1e6 / times as f64).collect())
+}
+
+/// Returns the microseconds in which a new node of each implementation learns a view.
+fn learning(each: Duration, n: usize, joins: bool) -> Vec<f64> {
+    let runs = vec![
+        learner::<Swim>(n, joins),
+        learner::<Agent>(n, joins),
+        learner::<TaggedAgent>(n, joins),
+        learner::<Foca>(n, joins),
+        // It always queues what it learns. With `joins`, the time would include sending all that.
+        #[cfg(feature = "memberlist")]
+        learner::<Memberlist>(n, false),
+    ];
+    medians_of_long_runs(each, runs)
+}
+
+fn learner<N: Node>(n: usize, joins: bool) -> Run<'static> {
+    let view = N::view(n);
+    Box::new(move |times| {
+        let nodes = (0..times).map(|_| N::newcomer(n, joins));
+        nodes.map(|mut node| cpu_time(|| node.learn(&view))).sum()
+    })
+}
+
+/// Returns the time to run the tasks of memberlist-core when they have nothing to do.
+#[cfg(feature = "memberlist")]
 pub(crate) fn scheduler(effort: &Effort) -> f64 {
-    let (stopwatch, mut al8n) = (Stopwatch::default(), Memberlist::newcomer(1, true));
-    median_time(effort.each, |times| stopwatch.time(|| (0..times).for_each(|_| al8n.run())))
+    let (stopwatch, mut node) = (Stopwatch::default(), Memberlist::newcomer(1, true));
+    median_time(effort.each, |times| stopwatch.time(|| (0..times).for_each(|_| node.run())))
 }
 
 /// Returns the kernel's time to send and receive a ping with this number of updates: a lower limit
@@ -132,71 +185,6 @@ pub(crate) fn kernel(effort: &Effort, updates: usize) -> f64 {
     })
 }
 
-/// Runs a number of times, and returns the time without preparations.
-type Run<'a> = &'a mut dyn FnMut(u64) -> Duration;
-
-/// Number of turns of each implementation. A turn is long enough to fill the processor's cache.
-const TURNS: u32 = 5;
-
-/// Returns the microseconds of one run of each implementation: medians of batches. Each
-/// implementation has the time `each`.
-fn medians<const N: usize>(each: Duration, mut runs: [Run<'_>; N]) -> [f64; N] {
-    let times = runs.each_mut().map(|run| batch_size(each, run));
-    let mut batches = [const { Vec::new() }; N];
-    for turn in 1..=TURNS {
-        for ((run, times), took) in runs.iter_mut().zip(times).zip(&mut batches) {
-            let start = Instant::now();
-            while took.len() < turn as usize || start.elapsed() < each / TURNS {
-                took.push(run(times).as_secs_f64() * 1e6 / times as f64);
-            }
-        }
-    }
-    batches.map(median)
-}
-
-/// Returns how many runs take about a hundredth of `each`.
-fn batch_size(each: Duration, run: Run<'_>) -> u64 {
-    run(1);
-    let (start, times) = (Instant::now(), 8);
-    run(times);
-    let one = start.elapsed() / times as u32;
-    (each.as_nanos() / 100 / one.as_nanos().max(1)).clamp(1, 65_536) as u64
-}
-
-fn median_time(each: Duration, mut run: impl FnMut(u64) -> Duration) -> f64 {
-    let [median] = medians(each, [&mut run]);
-    median
-}
-
-/// Returns the microseconds per member in which a new node learns a view.
-fn learn<N: Node>(n: usize, joins: bool) -> f64 {
-    Harness::<N>::learned(n, joins).1.as_secs_f64() * 1e6 / n as f64
-}
-
-/// Returns the medians of [`learn`]. Unlike in [`medians`], a run may take many seconds, and then
-/// misses its further turns.
-fn learning(each: Duration, n: usize, joins: bool) -> [f64; 4] {
-    let runs = [learn::<Swim>, learn::<Agent>, learn::<TaggedAgent>, learn::<Foca>];
-    let mut results = [const { (Duration::ZERO, Vec::new()) }; 4];
-    for turn in 1..=TURNS {
-        for (run, (spent, took)) in runs.iter().zip(&mut results) {
-            while *spent < each * turn / TURNS {
-                let start = Instant::now();
-                took.push(run(n, joins));
-                *spent += start.elapsed();
-            }
-        }
-    }
-    results.map(|(_, took)| median(took))
-}
-
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values[values.len() / 2]
-}
-
-fn wake_ups<N: Node>(harness: &mut Harness<N>) -> f64 {
-    let before = harness.node.wake_ups();
-    harness.run(Operation::IdleSecond, SECONDS);
-    (harness.node.wake_ups() - before) as f64 / SECONDS as f64
+fn median_time(each: Duration, run: impl FnMut(u64) -> Duration) -> f64 {
+    medians(each, vec![Box::new(run)])[0]
 }

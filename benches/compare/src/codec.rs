@@ -101,6 +101,7 @@ impl PacketBenches<'_> {
 
     fn measure<R>(&mut self, id: &str, row: &str, mut operation: impl FnMut() -> R) {
         let (cell, name) = (self.cell(row), format!("codec/beside prost/{}", self.content.id));
+        let cell = if self.name == PROST { cell.peer(false) } else { cell };
         let mut group = Group::new(self.criterion, self.table, &name);
         group.criterion().throughput(Throughput::Bytes(self.len as u64));
         group.measure(BenchmarkId::from_parameter(id), cell, |times| {

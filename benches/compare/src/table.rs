@@ -8,12 +8,31 @@ pub struct Cell {
     section: String,
     row: String,
     column: String,
+    is_peer: bool,
+    is_equal_work: bool,
 }
 
 impl Cell {
     /// Creates a place. Sections, rows and columns are printed in the order of their first results.
     pub fn new(section: &str, row: &str, column: &str) -> Self {
-        Self { section: section.into(), row: row.into(), column: column.into() }
+        Self {
+            section: section.into(),
+            row: row.into(),
+            column: column.into(),
+            is_peer: false,
+            is_equal_work: true,
+        }
+    }
+
+    /// Makes this cell the peer of its row: the other times are also shown relative to it. The row
+    /// gets a mark unless the peer does equal work.
+    #[must_use]
+    pub fn peer(self, is_equal_work: bool) -> Self {
+        Self { is_peer: true, is_equal_work, ..self }
+    }
+
+    fn place(&self) -> [&str; 3] {
+        [&self.section, &self.row, &self.column]
     }
 }
 
@@ -53,7 +72,8 @@ impl Table {
     }
 
     pub(crate) fn get(&self, cell: &Cell) -> Option<Figure> {
-        self.results.iter().rfind(|(other, _)| other == cell).map(|&(_, figure)| figure)
+        let result = self.results.iter().rfind(|(other, _)| other.place() == cell.place());
+        result.map(|&(_, figure)| figure)
     }
 
     fn cells(&self) -> impl Iterator<Item = &Cell> {
@@ -64,16 +84,33 @@ impl Table {
     fn lines(&self, section: &str) -> Vec<Vec<String>> {
         let cells = || self.cells().filter(|cell| cell.section == section);
         let columns = distinct(cells().map(|cell| &cell.column));
-        let mut lines = vec![[section].iter().chain(&columns).map(|&text| text.into()).collect()];
+        let mut heading = vec![match cells().find(|cell| cell.is_peer) {
+            Some(peer) => format!("{section} (relative to {})", peer.column),
+            None => section.to_owned(),
+        }];
+        heading.extend(columns.iter().map(|&column| column.to_owned()));
+        let mut lines = vec![heading];
         for row in distinct(cells().map(|cell| &cell.row)) {
-            let mut line = vec![row.to_owned()];
-            for column in &columns {
-                let figure = self.get(&Cell::new(section, row, column));
-                line.push(figure.map_or("-".into(), |figure| figure.to_string()));
+            let peer = cells().find(|cell| cell.is_peer && cell.row == row);
+            let mark = if peer.is_none_or(|peer| peer.is_equal_work) { "" } else { " †" };
+            let mut line = vec![format!("{row}{mark}")];
+            for &column in &columns {
+                let peer = peer.filter(|peer| peer.column != column);
+                line.push(self.text(&Cell::new(section, row, column), peer));
             }
             lines.push(line);
         }
         lines
+    }
+
+    fn text(&self, cell: &Cell, peer: Option<&Cell>) -> String {
+        match (self.get(cell), peer.and_then(|peer| self.get(peer))) {
+            (Some(figure @ Figure::Seconds(own)), Some(Figure::Seconds(other))) => {
+                format!("{figure} ({:.2})", own / other)
+            }
+            (Some(figure), _) => figure.to_string(),
+            (None, _) => "-".into(),
+        }
     }
 }
 
@@ -99,6 +136,9 @@ impl fmt::Display for Table {
                 }
                 writeln!(f)?;
             }
+        }
+        if self.cells().any(|cell| !cell.is_equal_work) {
+            writeln!(f, "\n† Unequal work: see \"Read the results\" in benches/README.md.")?;
         }
         Ok(())
     }
@@ -136,6 +176,27 @@ size          320 B         -
 TRANSPORT      QUIC
 join         123 ms
 ";
+        assert_eq!(table.to_string(), expected);
+    }
+
+    #[test]
+    fn peer_gives_ratios_and_marks_unequal_work() {
+        let mut table = Table::default();
+        for row in ["ping", "probe", "change"] {
+            table.set(Cell::new("P", row, "swim"), Figure::Seconds(2e-6));
+        }
+        table.set(Cell::new("P", "ping", "foca").peer(true), Figure::Seconds(8e-6));
+        table.set(Cell::new("P", "probe", "foca").peer(false), Figure::Seconds(1e-6));
+        let expected = r#"
+Medians of this run, for one operation. Less is better.
+
+P (relative to foca)             swim      foca
+ping                   2.00 µs (0.25)   8.00 µs
+probe †                2.00 µs (2.00)   1.00 µs
+change                        2.00 µs         -
+
+† Unequal work: see "Read the results" in benches/README.md.
+"#;
         assert_eq!(table.to_string(), expected);
     }
 
