@@ -163,8 +163,8 @@ fn missing_secret_is_no_usage_error() {
 #[test]
 fn mounted_secret_may_be_world_readable() {
     // Other users may read this directory.
-    let place = std::env::temp_dir().join(format!("swim-mounted-{}", std::process::id()));
-    fs::create_dir_all(&place).unwrap();
+    let temporary = tempfile::tempdir().unwrap();
+    let place = temporary.path().to_owned();
     fs::set_permissions(&place, Permissions::from_mode(0o755)).unwrap();
     let ask = |mode| {
         let token = write(&place, &format!("token-{mode:o}"), b"s3cr3t\n", mode);
@@ -176,7 +176,6 @@ fn mounted_secret_may_be_world_readable() {
     assert_eq!(readable.output().unwrap().status.code(), Some(code));
     let mut writable = ask(0o666).expect("it ran before");
     assert_fails(&writable.output().unwrap(), 2, "all users can access it");
-    fs::remove_dir_all(&place).unwrap();
 }
 
 #[test]
@@ -380,8 +379,8 @@ fn keyring_of_another_owner_gets_a_warning() {
 #[test]
 fn permission_error_names_the_file() {
     // Other users may read this directory.
-    let place = std::env::temp_dir().join(format!("swim-forbidden-{}", std::process::id()));
-    fs::create_dir_all(&place).unwrap();
+    let temporary = tempfile::tempdir().unwrap();
+    let place = temporary.path().to_owned();
     fs::set_permissions(&place, Permissions::from_mode(0o755)).unwrap();
     let config = write(&place, "config", CONFIG.as_bytes(), 0o000);
     let token = write(&place, "token", b"s3cr3t\n", 0o000);
@@ -415,13 +414,12 @@ fn permission_error_names_the_file() {
     }
     assert_eq!(fs::read_dir(&locked).unwrap().count(), 0, "nothing was made there");
     drop(listener);
-    fs::remove_dir_all(&place).unwrap();
 }
 
 #[test]
 fn failed_keygen_leaves_no_key_file() {
-    let place = std::env::temp_dir().join(format!("swim-unread-{}", std::process::id()));
-    fs::create_dir_all(&place).unwrap();
+    let temporary = tempfile::tempdir().unwrap();
+    let place = temporary.path().to_owned();
     // Files can be created and renamed in this directory, but it cannot be opened to sync them.
     fs::set_permissions(&place, Permissions::from_mode(0o333)).unwrap();
     let key = place.join("key").display().to_string();
@@ -429,7 +427,6 @@ fn failed_keygen_leaves_no_key_file() {
     assert_fails(&command.output().unwrap(), 1, &key);
     fs::set_permissions(&place, Permissions::from_mode(0o755)).unwrap();
     assert_eq!(fs::read_dir(&place).unwrap().count(), 0, "nothing is left there");
-    fs::remove_dir_all(&place).unwrap();
 }
 
 #[test]

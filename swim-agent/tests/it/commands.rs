@@ -2,7 +2,7 @@
 #![cfg(unix)]
 
 use std::net::UdpSocket;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::common::{
     Agent, Process, assert_fails, eventually, file, send_junk, stderr, stdout, text, until,
@@ -104,10 +104,8 @@ fn metadata_change_reaches_all_members() {
 
 #[test]
 fn removed_key_that_is_configured_is_named() {
-    let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("state-configured-key");
-    // The directory exists only if the test ran before.
-    let _ = std::fs::remove_dir_all(&directory);
-    let data = ["--data-dir", directory.to_str().expect("its path is text")];
+    let directory = tempfile::tempdir().unwrap();
+    let data = ["--data-dir", directory.path().to_str().expect("its path is text")];
     for (args, event, returns) in [
         (&[][..], "restart", "role is also configured, and returns when the agent restarts\n"),
         (

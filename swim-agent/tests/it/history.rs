@@ -102,10 +102,11 @@ fn unknown_or_unusual_member_names_are_answered() {
 
 #[test]
 fn quick_restart_appears_in_history_and_log() {
-    let directory = format!("{}/restart-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id());
+    let place = tempfile::tempdir().unwrap();
+    let directory = place.path().to_str().unwrap();
     let [a, c] = Agent::group(["a", "c"], &[KILLED_IS_SILENT]);
     let seed = a.gossip.to_string();
-    let mut b = Agent::start("b", &["--join", &seed, "--data-dir", &directory]);
+    let mut b = Agent::start("b", &["--join", &seed, "--data-dir", directory]);
     for agent in [&a, &b, &c] {
         agent.until_states("a:alive b:alive c:alive");
     }
@@ -114,7 +115,7 @@ fn quick_restart_appears_in_history_and_log() {
     // The agent sends no leave message and returns before another member has detected its death.
     b.process.kill();
     let bind = b.gossip.to_string();
-    let args = ["--join", &seed, "--data-dir", &directory, "--bind", &bind];
+    let args = ["--join", &seed, "--data-dir", directory, "--bind", &bind];
     b = Agent::start("b", &args);
     for agent in [&a, &c] {
         until("the restart is in the history", || {
@@ -125,5 +126,4 @@ fn quick_restart_appears_in_history_and_log() {
     }
     until("the monitor shows the restart", || monitor.stdout().contains("(restarted)"));
     drop(b);
-    std::fs::remove_dir_all(directory).unwrap();
 }

@@ -2,22 +2,18 @@
 #![cfg(unix)]
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use rustix::process::Signal;
 
-use crate::common::{Agent, LONG_SUSPICIONS, assert_fails, file, run, stderr, until};
+use crate::common::{Agent, LONG_SUSPICIONS, assert_fails, directory, file, run, stderr, until};
 
 /// A directory with an authority, and with the certificates that it issued.
 pub(crate) struct Authority(PathBuf);
 
 impl Authority {
     pub(crate) fn new(test: &str) -> Self {
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("quic-{test}"));
-        // The directory exists only if the test ran before.
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(&dir).unwrap();
-        let authority = Self(dir);
+        let authority = Self(directory(&format!("quic-{test}")));
         authority.tls(&["init"]);
         authority
     }
@@ -164,9 +160,7 @@ fn running_cluster_changes_to_quic() {
 
 #[test]
 fn encrypted_cluster_changes_to_quic() {
-    let keyring = Path::new(env!("CARGO_TARGET_TMPDIR")).join("change-keyring");
-    // It exists only if the test ran before.
-    let _ = fs::remove_file(&keyring);
+    let keyring = directory("change-keys").join("ring");
     let keyring = keyring.to_str().unwrap();
     assert!(run(&["keygen", "--out", keyring]).status.success());
     change_to_quic("change-encrypted", &["--keyring-file", keyring]);

@@ -65,35 +65,27 @@ pub fn write_private(path: &Path, text: &[u8]) -> io::Result<()> {
 mod tests {
     use std::fs;
     use std::os::unix::fs::{PermissionsExt as _, symlink};
-    use std::path::PathBuf;
 
     use super::*;
 
-    fn place(name: &str) -> PathBuf {
-        let place = std::env::temp_dir().join(format!("swim-keys-{name}-{}", std::process::id()));
-        fs::create_dir_all(&place).unwrap();
-        place
-    }
-
     #[test]
     fn replaced_file_is_private() {
-        let place = place("replaced");
-        let (path, link) = (place.join("ring"), place.join("link"));
+        let place = tempfile::tempdir().unwrap();
+        let (path, link) = (place.path().join("ring"), place.path().join("link"));
         fs::write(&path, "old").unwrap();
-        fs::write(place.join(".ring.new"), "half of what was writ").unwrap();
+        fs::write(place.path().join(".ring.new"), "half of what was writ").unwrap();
         symlink(&path, &link).unwrap();
         write_private(&link, b"new").unwrap();
         assert_eq!(**read_private(&path, 10).unwrap(), *b"new");
         assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(fs::read_dir(&place).unwrap().count(), 2, "nothing else is left");
-        fs::remove_dir_all(place).unwrap();
     }
 
     #[test]
     fn world_readable_file_is_rejected() {
-        let place = place("everybodys");
-        let path = place.join("ring");
+        let place = tempfile::tempdir().unwrap();
+        let path = place.path().join("ring");
         write_private(&path, b"new").unwrap();
         for mode in [0o644, 0o604, 0o602, 0o601] {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
@@ -102,6 +94,5 @@ mod tests {
         }
         fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
         assert_eq!(read_private(&path, 1).unwrap().len(), 2, "a byte more than wanted");
-        fs::remove_dir_all(place).unwrap();
     }
 }

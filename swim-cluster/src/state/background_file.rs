@@ -207,9 +207,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn file_is_read_first_and_failed_writes_repeat() {
-        let place = std::env::temp_dir().join(format!("swim-background-{}", std::process::id()));
+        let place = tempfile::tempdir().unwrap();
         let (path, obstacle, directory) =
-            (place.join("a"), place.join("a.new"), DataDir::default());
+            (place.path().join("a"), place.path().join("a.new"), DataDir::default());
         fs::create_dir_all(&obstacle).unwrap();
         fs::write(&path, "old").unwrap();
         let file = BackgroundFile::new(directory.clone(), path.clone(), Readers::ByUmask);
@@ -227,6 +227,5 @@ mod tests {
         file.save(text("new"));
         file.flush(text("unchanged")).await.unwrap();
         assert_eq!((fs::read(path).unwrap(), directory.problems().len()), (b"new".to_vec(), 0));
-        fs::remove_dir_all(place).unwrap();
     }
 }

@@ -100,10 +100,9 @@ fn node_works_without_further_threads() {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     // No system has room for such a stack.
     let runtime = runtime.enable_all().thread_stack_size(usize::MAX / 2).build().unwrap();
-    let directory = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join("without-threads");
-    let _ = std::fs::remove_dir_all(&directory);
+    let directory = tempfile::tempdir().unwrap();
     runtime.block_on(async {
-        let agent = over(Network::new().bind(addr(1)).unwrap(), 1).data_dir(&directory);
+        let agent = over(Network::new().bind(addr(1)).unwrap(), 1).data_dir(directory.path());
         let agent = agent.spawn().await.unwrap();
         let error = agent.join(vec!["localhost:7946".to_owned()]).await.unwrap_err().to_string();
         assert!(error.contains("short of threads"), "{error}");

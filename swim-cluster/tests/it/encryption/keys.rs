@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::support::encryption::{counters, encrypted_cluster, new_key, suspected_members};
@@ -12,33 +11,25 @@ use swim_cluster::keys::{Keyring, Keys, Mode, read_private, write_private};
 use swim_cluster::{BroadcastError, EventItem, Node, Query};
 use swim_core::{GossipMessage, MemberState, Notice, Said, Stamp, UserNotice, UserQuery};
 use swim_transport::Network;
+use tempfile::TempDir;
 use tokio::time::sleep;
 
-/// Returns an empty directory for one test.
-fn empty_dir(name: &str) -> PathBuf {
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    // The directory exists only if the test ran before.
-    let _ = fs::remove_dir_all(&directory);
-    fs::create_dir_all(&directory).unwrap();
-    directory
-}
-
 /// Starts an agent that reads its keys from the file `n<number>` in that directory.
-async fn spawn_with_keyring_file(network: &Network, directory: &Path, number: u8) -> Node {
-    let keys = Keys::read(directory.join(format!("n{number}"))).expect("a keyring");
+async fn spawn_with_keyring_file(network: &Network, directory: &TempDir, number: u8) -> Node {
+    let keys = Keys::read(directory.path().join(format!("n{number}"))).expect("a keyring");
     let builder = builder(network, number).seal(keys, Mode::Require);
     builder.options(options(number.into())).spawn().await.expect("an agent")
 }
 
 #[tokio::test(start_paused = true)]
 async fn failed_member_blocks_rotation_until_forced() {
-    let (network, directory) = (Network::new(), empty_dir("rotation"));
+    let (network, directory) = (Network::new(), tempfile::tempdir().unwrap());
     let (old, new) = (new_key(), new_key());
     let (first, second) = (old.id(), new.id());
     let text = Keyring::new(old).to_text();
     let mut agents = Vec::new();
     for number in 1..=3 {
-        write_private(&directory.join(format!("n{number}")), text.as_bytes()).unwrap();
+        write_private(&directory.path().join(format!("n{number}")), text.as_bytes()).unwrap();
         agents.push(spawn_with_keyring_file(&network, &directory, number).await);
     }
     alive(&agents[0], 3).await;
@@ -59,14 +50,17 @@ async fn failed_member_blocks_rotation_until_forced() {
     let error = agents[0].remove_key(first, false).await.unwrap_err().to_string();
     assert!(error.contains("removing key") && error.contains("n3 (dead)"), "{error}");
     assert_eq!(agents[0].remove_key(first, true).await.unwrap().holding(first), 0);
-    assert_eq!(fs::read(directory.join("n1")).unwrap(), fs::read(directory.join("n2")).unwrap());
+    assert_eq!(
+        fs::read(directory.path().join("n1")).unwrap(),
+        fs::read(directory.path().join("n2")).unwrap()
+    );
 
     let lost = spawn_with_keyring_file(&network, &directory, 3).await;
     sleep(Duration::from_secs(20)).await;
     assert_eq!(lost.members().len(), 1, "packets with the old key are rejected");
     assert!(counters(&agents[0]).await.refused_key > 0);
     lost.abort().await;
-    fs::copy(directory.join("n1"), directory.join("n3")).unwrap();
+    fs::copy(directory.path().join("n1"), directory.path().join("n3")).unwrap();
     let back = spawn_with_keyring_file(&network, &directory, 3).await;
     for agent in [&back, &agents[0], &agents[1]] {
         alive(agent, 3).await;
@@ -77,14 +71,14 @@ async fn failed_member_blocks_rotation_until_forced() {
 
 #[tokio::test(start_paused = true)]
 async fn reaped_member_still_blocks_rotation() {
-    let (network, directory) = (Network::new(), empty_dir("forgotten"));
+    let (network, directory) = (Network::new(), tempfile::tempdir().unwrap());
     let (old, new) = (new_key(), new_key());
     let (first, second) = (old.id(), new.id());
     let ring = Keyring::new(old);
     let start = |number: u8, boot_epoch| {
         let builder = builder(&network, number).seal(ring.clone(), Mode::Require);
         let options = swim_core::Options { boot_epoch, ..options(number.into()) };
-        builder.options(options).data_dir(directory.join(format!("n{number}"))).spawn()
+        builder.options(options).data_dir(directory.path().join(format!("n{number}"))).spawn()
     };
     let mut agents = Vec::new();
     for number in 1..=4 {
@@ -158,10 +152,11 @@ async fn rotation_in_a_larger_cluster_loses_no_member() {
 
 #[tokio::test(start_paused = true)]
 async fn unwritable_keyring_file_rejects_the_change() {
-    let (network, directory) = (Network::new(), empty_dir("full"));
+    let (network, directory) = (Network::new(), tempfile::tempdir().unwrap());
     let ring = Keyring::new(new_key());
     for number in 1..=2 {
-        write_private(&directory.join(format!("n{number}")), ring.to_text().as_bytes()).unwrap();
+        write_private(&directory.path().join(format!("n{number}")), ring.to_text().as_bytes())
+            .unwrap();
     }
     let agents = [
         spawn_with_keyring_file(&network, &directory, 1).await,
@@ -169,7 +164,7 @@ async fn unwritable_keyring_file_rejects_the_change() {
     ];
     alive(&agents[0], 2).await;
     // Blocks the temporary file, which is written first.
-    fs::create_dir(directory.join(".n2.new")).unwrap();
+    fs::create_dir(directory.path().join(".n2.new")).unwrap();
     let new = new_key();
     let report = agents[0].install_key(&new).await.unwrap();
     assert_eq!((report.holding(new.id()), report.total()), (1, 2));
@@ -178,7 +173,7 @@ async fn unwritable_keyring_file_rejects_the_change() {
     let error = agents[0].use_key(new.id(), false).await.unwrap_err().to_string();
     assert!(error.contains("n2"), "{error}");
     assert_eq!(agents[1].keys().await.unwrap().holding(new.id()), 1);
-    let held = fs::read(directory.join("n2")).unwrap();
+    let held = fs::read(directory.path().join("n2")).unwrap();
     assert_eq!(held, ring.to_text().as_bytes(), "the keyring file is unchanged");
 }
 
@@ -230,9 +225,9 @@ async fn plaintext_packet_cannot_change_keys() {
 
 #[tokio::test(start_paused = true)]
 async fn keyring_reload_applies_completely_or_not_at_all() {
-    let (network, directory) = (Network::new(), empty_dir("reload-keys"));
+    let (network, directory) = (Network::new(), tempfile::tempdir().unwrap());
     let (one, other) = (new_key(), new_key());
-    let path = directory.join("n1");
+    let path = directory.path().join("n1");
     write_private(&path, Keyring::new(one.clone()).to_text().as_bytes()).unwrap();
     let agent = spawn_with_keyring_file(&network, &directory, 1).await;
     write_private(&path, b"rot13:secret\n").unwrap();
@@ -248,9 +243,9 @@ async fn keyring_reload_applies_completely_or_not_at_all() {
 
 #[tokio::test(start_paused = true)]
 async fn edited_keyring_is_not_overwritten_before_reload() {
-    let (network, directory) = (Network::new(), empty_dir("edited"));
+    let (network, directory) = (Network::new(), tempfile::tempdir().unwrap());
     let (one, by_hand, new) = (new_key(), new_key(), new_key());
-    let path = directory.join("n1");
+    let path = directory.path().join("n1");
     let mut ring = Keyring::new(one);
     write_private(&path, ring.to_text().as_bytes()).unwrap();
     let agent = spawn_with_keyring_file(&network, &directory, 1).await;
@@ -283,7 +278,8 @@ async fn edited_keyring_is_not_overwritten_before_reload() {
 
 #[test]
 fn largest_limit_reads_the_whole_secret() {
-    let path = empty_dir("unlimited-secret").join("token");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("token");
     write_private(&path, b"secret").unwrap();
     assert_eq!(**read_private(&path, usize::MAX).unwrap(), *b"secret");
 }

@@ -77,11 +77,11 @@ async fn restarted_agent_joins_no_successor_of_members() {
 
 /// The successor at the address of `n1` may have the name of the restarted agent.
 async fn restart_beside_successor(leaves: bool) {
-    let directory = std::env::temp_dir().join(format!("swim-reused-{}", std::process::id()));
+    let directory = tempfile::tempdir().unwrap();
     let other_name = if leaves { "other" } else { "n2" };
     let network = Network::new();
     let seed = agent(&network, 1, "n1", &[]).spawn().await.unwrap();
-    let saved = agent(&network, 2, "n2", &[1]).data_dir(&directory).spawn().await.unwrap();
+    let saved = agent(&network, 2, "n2", &[1]).data_dir(directory.path()).spawn().await.unwrap();
     alive(&saved, 2).await;
     if leaves {
         seed.leave().await.unwrap();
@@ -93,7 +93,7 @@ async fn restart_beside_successor(leaves: bool) {
     let other = agent(&network, 1, other_name, &[]).spawn().await.unwrap();
     let again = loop {
         // The directory is unlocked shortly after the shutdown.
-        match agent(&network, 2, "n2", &[]).data_dir(&directory).spawn().await {
+        match agent(&network, 2, "n2", &[]).data_dir(directory.path()).spawn().await {
             Err(SpawnError::State(StateError::InUse { .. })) => std::thread::yield_now(),
             started => break started.unwrap(),
         }
@@ -110,7 +110,6 @@ async fn restart_beside_successor(leaves: bool) {
         alive(&seed, 2).await;
     }
     again.abort().await;
-    std::fs::remove_dir_all(directory).unwrap();
 }
 
 #[tokio::test(start_paused = true)]

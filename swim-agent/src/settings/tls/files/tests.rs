@@ -36,13 +36,12 @@ fn write(sources: &Sources, ca: &CertifiedIssuer<'_, KeyPair>, revoked: u64) {
 
 #[test]
 fn invalid_file_blocks_no_other_file() {
-    let dir = std::env::temp_dir().join(format!("swim-tls-files-{}", std::process::id()));
-    fs::create_dir_all(&dir).unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let sources = Sources {
-        ca: dir.join("tls_ca"),
-        cert: dir.join("tls_cert"),
-        key: dir.join("tls_key"),
-        crl: Some(dir.join("tls_crl")),
+        ca: dir.path().join("tls_ca"),
+        cert: dir.path().join("tls_cert"),
+        key: dir.path().join("tls_key"),
+        crl: Some(dir.path().join("tls_crl")),
         names: NameRule::Full,
         allowed: Vec::new(),
         revoked: Vec::new(),
@@ -67,7 +66,7 @@ fn invalid_file_blocks_no_other_file() {
                 "tls_ca" => new,
                 _ => Contents { crl: new.crl, ..old },
             };
-            let path = dir.join(file);
+            let path = dir.path().join(file);
             if is_missing {
                 fs::remove_file(path).unwrap();
             } else {
@@ -77,5 +76,4 @@ fn invalid_file_blocks_no_other_file() {
             assert_eq!(tls.identity, tls.sources.identity(&expected, None).unwrap(), "{file}");
         }
     }
-    fs::remove_dir_all(dir).unwrap();
 }
