@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::support::{Raw, addr, alive, builder, state, sweep};
+use crate::support::{Raw, addr, alive, builder, cluster_of, state, sweep};
 use aes_gcm::Aes256Gcm;
 use aes_gcm::aead::{AeadInOut as _, KeyInit as _};
 use bytes::BytesMut;
@@ -87,15 +87,11 @@ fn last_packet(session: [u8; 17], carrier: u8) -> Vec<u8> {
 /// Starts agents 1 to `count` with the protocol's default timing, and waits until they know each
 /// other.
 async fn cluster(network: &Network, count: u8) -> Vec<Node> {
-    let mut agents = Vec::new();
-    for number in 1..=count {
+    let agents = cluster_of(1..=count, |number| {
         let options = Options { seed: Some(number.into()), boot_epoch: 1, ..Options::default() };
-        let builder = builder(network, number).options(options).seal(ring(), Mode::Require);
-        agents.push(builder.spawn().await.expect("an agent"));
-    }
-    for agent in &agents {
-        alive(agent, count.into()).await;
-    }
+        builder(network, number).options(options).seal(ring(), Mode::Require)
+    })
+    .await;
     sleep(Duration::from_secs(20)).await;
     agents
 }

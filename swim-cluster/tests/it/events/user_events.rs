@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::support::{addr, builder, cluster, options, over, spawn};
+use crate::support::{addr, builder, cluster, cluster_of, options, over, spawn};
 use swim_cluster::{
     Answers, BroadcastError, Decline, EventItem, EventStream, MemberState, Node, Query, QueryItem,
     ReceivedQuery, Reply, RespondError, UserEvent,
@@ -463,15 +463,12 @@ async fn answer_to_a_departed_member_fails() {
 #[tokio::test(start_paused = true)]
 async fn twenty_percent_loss_loses_no_event() {
     let network = Network::new();
-    let mut agents = Vec::new();
-    for number in 1..=5 {
+    let agents = cluster_of(1..=5, |number| {
         let transport = Faulty::new(network.bind(addr(number)).unwrap(), number.into());
         transport.faults().set_loss(0.2);
-        agents.push(over(transport, number).spawn().await.unwrap());
-    }
-    for agent in &agents {
-        crate::support::alive(agent, 5).await;
-    }
+        over(transport, number)
+    })
+    .await;
     let mut streams: Vec<_> = agents.iter().map(Node::events).collect();
     for (at, agent) in agents.iter().enumerate() {
         agent.send_event(format!("e{at}"), "").await.unwrap();

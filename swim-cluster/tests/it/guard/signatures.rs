@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use crate::support::identifying::{Identifying, SIGNATURE_LEN, identifying, sign_as};
-use crate::support::{Raw, addr, alive, member, over, state};
+use crate::support::{Raw, addr, alive, cluster_of, member, over, state};
 use swim_cluster::diagnostics::Counters;
 use swim_cluster::{EventItem, EventStream, Node, Query, QueryItem, Reply};
 use swim_core::{
@@ -418,16 +418,13 @@ async fn failed_member_is_removed_everywhere() {
 #[tokio::test(start_paused = true)]
 async fn signed_events_and_leaves_survive_loss() {
     let network = Network::new();
-    let mut agents = Vec::new();
-    for number in 1..=10 {
+    let mut agents = cluster_of(1..=10, |number| {
         let transport = identifying(&network, number, true, true);
         let transport = Faulty::new(transport, number.into());
         transport.faults().set_loss(0.2);
-        agents.push(over(transport, number).spawn().await.expect("an agent"));
-    }
-    for agent in &agents {
-        alive(agent, 10).await;
-    }
+        over(transport, number)
+    })
+    .await;
     let mut streams: Vec<_> = agents.iter().map(Node::events).collect();
     for number in 0..50 {
         let sent = agents[number % 10].send_event(format!("event-{number:02}"), vec![1; 300]).await;

@@ -8,7 +8,7 @@ use swim_cluster::{Node, NodeBuilder, SpawnError};
 use swim_core::MemberState;
 use swim_transport::Network;
 
-use crate::support::{Buffered, addr, alive, buffered, options, state};
+use crate::support::{Buffered, addr, alive, buffered, cluster_of, options, state};
 
 /// Time in which every failed member is contacted several times.
 const WHILE: Duration = Duration::from_secs(300);
@@ -24,15 +24,11 @@ fn agent(network: &Network, number: u8, name: &str, seeds: &[u8]) -> NodeBuilder
 
 /// Starts agents that join through the first one of them.
 async fn cluster(network: &Network, numbers: &[u8]) -> Vec<Node> {
-    let mut agents = Vec::new();
-    for &number in numbers {
+    cluster_of(numbers, |&number| {
         let name = format!("n{number}");
-        agents.push(agent(network, number, &name, &numbers[..1]).spawn().await.unwrap());
-    }
-    for agent in &agents {
-        alive(agent, numbers.len()).await;
-    }
-    agents
+        agent(network, number, &name, &numbers[..1])
+    })
+    .await
 }
 
 fn names(agent: &Node) -> Vec<String> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::{addr, alive, builder, cluster, options, state, sweep, until};
+use crate::support::{addr, alive, builder, cluster, cluster_of, options, state, sweep, until};
 use swim_cluster::{MemberState, Node, Options};
 use swim_transport::Network;
 use tokio::time::sleep;
@@ -103,14 +103,11 @@ async fn restart_interrupts_stability_and_updates_do_not() {
 async fn cut_off(count: u8, first: u8, seed: u64) {
     let context = format!("{first} of {count} cut off, seed {seed}");
     let network = Network::new();
-    let mut agents = Vec::new();
-    for number in 1..=count {
+    let agents = cluster_of(1..=count, |number| {
         let options = options(100 * seed + u64::from(number));
-        agents.push(builder(&network, number).options(options).spawn().await.expect("an agent"));
-    }
-    for agent in &agents {
-        alive(agent, count.into()).await;
-    }
+        builder(&network, number).options(options)
+    })
+    .await;
     sleep(2 * STABLE).await;
     for one in 1..=first {
         (first + 1..=count).for_each(|other| network.cut(addr(one), addr(other)));
@@ -161,14 +158,11 @@ async fn isolated_leader_does_not_lead() {
 async fn leader_that_was_declared_dead_steps_back() {
     for seed in sweep(0..5) {
         let network = Network::new();
-        let mut agents = Vec::new();
-        for number in 1..=5 {
+        let agents = cluster_of(1..=5, |number| {
             let options = options(100 * seed + u64::from(number));
-            agents.push(builder(&network, number).options(options).spawn().await.unwrap());
-        }
-        for agent in &agents {
-            alive(agent, 5).await;
-        }
+            builder(&network, number).options(options)
+        })
+        .await;
         sleep(2 * STABLE).await;
         (2..=5).for_each(|other| network.cut(addr(1), addr(other)));
         state(&agents[1], "n1", MemberState::Dead).await;

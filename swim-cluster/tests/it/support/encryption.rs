@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::support::{alive, builder};
+use crate::support::{builder, cluster_of};
 use swim_cluster::diagnostics::Counters;
 use swim_cluster::keys::{Algorithm, Key, Keyring, Mode};
 use swim_cluster::{EventItem, EventKind, EventStream, Node};
@@ -14,15 +14,7 @@ pub(crate) fn new_key() -> Key {
 
 /// Starts agents 1 to `count` that share one key, and waits until they know each other.
 pub(crate) async fn encrypted_cluster(network: &Network, ring: &Keyring, count: u8) -> Vec<Node> {
-    let mut agents = Vec::new();
-    for number in 1..=count {
-        let builder = builder(network, number).seal(ring.clone(), Mode::Require);
-        agents.push(builder.spawn().await.expect("an agent"));
-    }
-    for agent in &agents {
-        alive(agent, count.into()).await;
-    }
-    agents
+    cluster_of(1..=count, |number| builder(network, number).seal(ring.clone(), Mode::Require)).await
 }
 
 pub(crate) async fn counters(agent: &Node) -> Counters {

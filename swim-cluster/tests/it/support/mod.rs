@@ -58,12 +58,20 @@ pub(crate) async fn spawn(network: &Network, number: u8) -> Node {
 
 /// Starts agents 1 to `count` and waits until they know each other.
 pub(crate) async fn cluster(network: &Network, count: u8) -> Vec<Node> {
+    cluster_of(1..=count, |number| builder(network, number)).await
+}
+
+/// Starts the agent that `build` returns for each item, and waits until all know each other.
+pub(crate) async fn cluster_of<I, T: Transport, C: Codec>(
+    items: impl IntoIterator<Item = I>,
+    build: impl Fn(I) -> NodeBuilder<T, C>,
+) -> Vec<Node> {
     let mut agents = Vec::new();
-    for number in 1..=count {
-        agents.push(spawn(network, number).await);
+    for item in items {
+        agents.push(build(item).spawn().await.expect("an agent"));
     }
     for agent in &agents {
-        alive(agent, count.into()).await;
+        alive(agent, agents.len()).await;
     }
     agents
 }
