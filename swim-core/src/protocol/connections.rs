@@ -89,3 +89,53 @@ impl GossipProtocol {
         live
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::{
+        Clock as _, GossipMessage, MemberState, MemberUpdate, Options, Reason, SystemClock,
+    };
+
+    #[test]
+    fn named_close_counts_at_a_shared_address() {
+        let [own, shared] = [1, 2].map(|host| SocketAddr::from(([10, 0, 0, host], 7946)));
+        let options = Options { seed: Some(1), events: true, ..Options::lan() };
+        let mut node = GossipProtocol::builder("own".into(), own).options(options).build().unwrap();
+        let start = SystemClock.now();
+        node.set_time(start);
+        node.handle_timeout(start);
+        for name in ["old", "new"] {
+            let update = MemberUpdate {
+                id: name.into(),
+                state: MemberState::Alive,
+                incarnation: 0,
+                address: Some(shared),
+                metadata: Some([].into()),
+            };
+            node.handle_message(shared, GossipMessage::Gossip { updates: vec![update] });
+            node.handle_connection_of(name, Connection::Accepted);
+        }
+        let mut actions = node.handle_connection_of("old", Connection::Closed);
+        let mut crashed = Vec::new();
+        for now in (0..100).map(|step| start + step * Duration::from_millis(10)) {
+            node.set_time(now);
+            actions.extend(node.handle_timeout(now));
+            while let Some(action) = actions.pop() {
+                match action {
+                    GossipAction::Send { message: GossipMessage::Ping { seq, .. }, .. } => {
+                        let ack = GossipMessage::Ack { seq, from: "new".into() };
+                        actions.extend(node.handle_message(shared, ack));
+                    }
+                    GossipAction::Event(it) if it.reason == Reason::Crashed => {
+                        crashed.push(it.member)
+                    }
+                    _ => {}
+                }
+            }
+        }
+        assert_eq!(crashed, ["old".into()]);
+    }
+}

@@ -1,7 +1,7 @@
 //! Another name at the address of member 1, as evidence of its crash.
 
 use swim_core::Connection::{Accepted, Closed, Received, Refused};
-use swim_core::MemberState::{Alive, Dead, Suspect};
+use swim_core::MemberState::{Alive, Dead, Left, Suspect};
 use swim_core::{Accusation, GossipMessage, MemberUpdate, Options, Reason, Seq};
 
 use super::crash::{closed, refuse, watching};
@@ -160,8 +160,8 @@ fn close_at_a_shared_address_needs_a_name() {
     lone.connection(1, Closed);
     run(&mut lone, 2_000, Seq::Refused, as_successor);
     assert!(!has_crashed(&lone));
-    let actions = lone.protocol.handle_connection_of(id(1).as_str(), Closed);
-    lone.act(actions);
+    lone.gossip(1, vec![claim(SUCCESSOR, Left)]);
+    lone.connection(1, Closed);
     run(&mut lone, 1_000, Seq::Refused, as_successor);
     assert!(has_crashed(&lone));
 }
