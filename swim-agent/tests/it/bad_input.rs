@@ -8,11 +8,15 @@ use std::io::{Read as _, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Output, Stdio};
-use std::sync::OnceLock;
+use std::sync::{LazyLock, OnceLock};
 
 use crate::common::{
     Agent, assert_fails, file, free_port, run, stderr, stdout, swim, unchanged, watched,
 };
+
+// Each list takes a process for each command, so the tests share it.
+static COMMANDS: LazyLock<Vec<Vec<String>>> = LazyLock::new(commands);
+static AGENT_COMMANDS: LazyLock<Vec<Vec<String>>> = LazyLock::new(agent_commands);
 
 /// Returns all commands that the help lists, including subcommands.
 fn commands() -> Vec<Vec<String>> {
@@ -43,7 +47,7 @@ fn commands() -> Vec<Vec<String>> {
 /// Returns the commands that contact an agent, with valid arguments.
 fn agent_commands() -> Vec<Vec<String>> {
     let mut agent_commands = Vec::new();
-    for command in commands() {
+    for command in &*COMMANDS {
         let words: Vec<_> = command.iter().map(String::as_str).collect();
         let help = stdout(&run(&[&words[..], &["--help"]].concat()));
         // `top` checks for a terminal first and has tests of its own.
@@ -87,20 +91,20 @@ fn words(command: &[String]) -> Vec<&str> {
 
 #[test]
 fn unknown_flag_is_named_by_every_command() {
-    for command in commands() {
-        let output = run(&[&words(&command)[..], &["--no-such-flag"]].concat());
+    for command in &*COMMANDS {
+        let output = run(&[&words(command)[..], &["--no-such-flag"]].concat());
         assert_fails(&output, 2, "'--no-such-flag'");
     }
 }
 
 #[test]
 fn invalid_format_address_or_token_file_is_named() {
-    for command in agent_commands() {
-        let output = run(&[&words(&command)[..], &["--format", "xml"]].concat());
+    for command in &*AGENT_COMMANDS {
+        let output = run(&[&words(command)[..], &["--format", "xml"]].concat());
         assert_fails(&output, 2, "'xml'");
-        let output = run(&[&words(&command)[..], &["--http-addr", "nowhere"]].concat());
+        let output = run(&[&words(command)[..], &["--http-addr", "nowhere"]].concat());
         assert_fails(&output, 2, "'nowhere'");
-        let output = run(&[&words(&command)[..], &["--token-file", "/no/such"]].concat());
+        let output = run(&[&words(command)[..], &["--token-file", "/no/such"]].concat());
         assert_fails(&output, 2, "/no/such");
     }
 }
@@ -116,9 +120,9 @@ fn every_command_reports_an_unreachable_agent() {
         }
     });
     let nobody = format!("127.0.0.1:{}", free_port());
-    for command in agent_commands() {
+    for command in &*AGENT_COMMANDS {
         for address in [&nobody, &address, "no.such.invalid:7373", "unix:/no/such.sock"] {
-            let output = run(&[&words(&command)[..], &["--http-addr", address]].concat());
+            let output = run(&[&words(command)[..], &["--http-addr", address]].concat());
             assert_fails(&output, 3, address);
             assert!(output.stdout.is_empty(), "{command:?} {address}: {}", stdout(&output));
         }
@@ -128,8 +132,8 @@ fn every_command_reports_an_unreachable_agent() {
 #[test]
 fn arguments_that_are_not_utf8_are_named() {
     let odd = OsStr::from_bytes(b"od\xffd");
-    for command in agent_commands() {
-        let output = swim(&words(&command)).arg("--name").arg(odd).output().unwrap();
+    for command in &*AGENT_COMMANDS {
+        let output = swim(&words(command)).arg("--name").arg(odd).output().unwrap();
         // The error names the flag or the argument, whichever is parsed first.
         let line = stderr(&output);
         assert_eq!((output.status.code(), line.lines().count()), (Some(2), 1), "{line}");
