@@ -188,7 +188,7 @@ def joins() -> Entries:
     cells = {name: run.cell(column) for name, column in columns.items()}
     yield Budget("each agent in a mass join", "among 250", cells)
 
-    test = Command("cargo test --test it -- --nocapture soon_after_a_deployment")
+    test = Command("env SWIM_SWEEP=1 cargo test --test it -- --nocapture soon_after_a_deployment")
     ratios = [test.printed(f"{it}: # times") for it in ("idle", "with writes")]
     yield Passage("with a write each second |", ratios)
 
@@ -255,7 +255,7 @@ def keys() -> Entries:
 def heap() -> Entries:
     # With `-p swim-budgets`, Cargo would not reuse what `cargo test` has built.
     tests = "memory::protocol_ nodes:: memory_in_proportion one_service_takes"
-    run = Command(f"cargo test --test it -- --nocapture {tests}")
+    run = Command(f"env SWIM_SWEEP=1 cargo test --test it -- --nocapture {tests}")
 
     each = "protocol, .* members: # bytes each"
     yield Passage(

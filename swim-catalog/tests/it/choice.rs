@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use crate::dns::records;
 use crate::faulty::Losses;
-use crate::support::{SECOND, address, healthy, until};
+use crate::support::{SECOND, address, healthy, sized, until};
 
 /// Members with an instance of `web` each. The first one is asked.
 struct Cluster {
@@ -110,8 +110,8 @@ fn all_if(is_lossy: bool, share: f64) -> (f64, f64) {
 
 #[tokio::test(start_paused = true)]
 async fn lossy_host_is_avoided_until_it_recovers() {
-    let mut avoided = 0;
-    for seed in 1..=4 {
+    let (seeds, mut avoided) = (sized(1, 4), 0);
+    for seed in 1..=seeds {
         let cluster = Cluster::new(5).await;
         cluster.losses.set_seed(seed);
         cluster.losses.set(|[_, high]| all_if(high == 5, 0.6));
@@ -127,7 +127,7 @@ async fn lossy_host_is_avoided_until_it_recovers() {
         cluster.losses.set(|_| (0.0, 0.0));
         assert!(until(|| cluster.chosen().len() == 5).await < 30 * SECOND);
     }
-    assert!(avoided >= 340, "{avoided} of 400 s");
+    assert!(u64::from(avoided) >= 85 * seeds, "{avoided} s in {seeds} runs of 100 s");
 }
 
 #[tokio::test(start_paused = true)]

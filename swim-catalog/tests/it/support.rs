@@ -61,3 +61,8 @@ pub(crate) async fn until(mut holds: impl FnMut() -> bool) -> Duration {
     }
     start.elapsed()
 }
+
+/// Returns a size or a number of seeds: `full` with `SWIM_SWEEP=1`, as in CI, and else `quick`.
+pub(crate) fn sized<T>(quick: T, full: T) -> T {
+    if std::env::var_os("SWIM_SWEEP").is_some_and(|it| it == "1") { full } else { quick }
+}

@@ -8,7 +8,7 @@ use rand_pcg::Pcg64;
 use swim_node::swim_core::{EventKind, GossipMessage, Member, MemberState, MemberUpdate};
 use swim_node::{Event, MemberInfo, MemberView, Members, NodeCore};
 
-use crate::support::{Cluster, SECOND, addr, config, packet};
+use crate::support::{Cluster, SECOND, addr, config, packet, sized};
 
 type Record = (String, SocketAddr, MemberState, u64, BTreeMap<String, String>);
 
@@ -59,7 +59,7 @@ fn random_update(random: &mut Pcg64, step: u64) -> MemberUpdate {
 /// The table is full, so one packet can reap members, reuse their indices and bring them back.
 #[test]
 fn snapshots_follow_random_updates_and_stay_unchanged() {
-    for seed in 0..10 {
+    for seed in 0..sized(2, 10) {
         let mut random = Pcg64::seed_from_u64(seed);
         let mut small = config(0);
         small.max_members = 8;

@@ -27,3 +27,8 @@ impl Cluster {
         }
     }
 }
+
+/// Returns a size or a number of seeds: `full` with `SWIM_SWEEP=1`, as in CI, and else `quick`.
+pub(crate) fn sized<T>(quick: T, full: T) -> T {
+    if std::env::var_os("SWIM_SWEEP").is_some_and(|it| it == "1") { full } else { quick }
+}

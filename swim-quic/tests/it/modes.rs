@@ -11,7 +11,7 @@ use swim_transport::{Faulty, MemoryTransport, Network, Transport};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, timeout};
 
-use crate::support::Authority;
+use crate::support::{Authority, sized};
 
 type Quic = Arc<QuicTransport<Faulty<MemoryTransport>>>;
 
@@ -87,7 +87,7 @@ async fn steps_lose_no_datagram_on_ordered_links() {
 
 #[tokio::test(start_paused = true)]
 async fn steps_to_quic_cause_no_suspicion() {
-    for (seed, gap) in (0..8).zip(GAPS.into_iter().cycle()) {
+    for (seed, gap) in (0..sized(GAPS.len() as u64, 8)).zip(GAPS.into_iter().cycle()) {
         let transports = transports(seed, true);
         let mut nodes = Vec::new();
         for (number, transport) in (1..).zip(&transports) {

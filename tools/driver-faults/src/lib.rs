@@ -28,7 +28,7 @@ const FIXED_SEEDS: [u64; 9] = [10, 6, 26, 46, 70, 111, 308, 374, 831];
 #[test]
 fn promises_hold_under_random_faults() {
     let mut failed = Vec::new();
-    for seed in seeds::selected_or(&FIXED_SEEDS) {
+    for seed in seeds::selected_or(seeds::sweep(&FIXED_SEEDS, 2)) {
         let history = run::run(Plan::new(seed));
         let mut kinds = BTreeSet::new();
         for violation in checks::check(&history) {

@@ -10,6 +10,11 @@ pub(crate) fn selected_or(fixed: &'static [u64]) -> Box<dyn Iterator<Item = u64>
     }
 }
 
+/// Returns the first `quick` seeds. With `SWIM_SWEEP=1`, as in CI, it returns all.
+pub(crate) fn sweep(all: &[u64], quick: usize) -> &[u64] {
+    if std::env::var_os("SWIM_SWEEP").is_some_and(|it| it == "1") { all } else { &all[..quick] }
+}
+
 fn parse(text: &str) -> Range<u64> {
     let number = |part: &str| part.parse::<u64>().ok();
     let seeds = match text.split_once("..") {

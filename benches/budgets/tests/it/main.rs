@@ -10,3 +10,4 @@ mod own_services;
 mod profiles;
 mod seal_allocations;
 mod services;
+mod support;

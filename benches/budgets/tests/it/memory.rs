@@ -17,6 +17,8 @@ use swim_core::{
 
 use swim_benches::hot::{a_coordinate, joined};
 
+use crate::support::sized;
+
 /// Cluster sizes at which tables that double are full or half empty, and one between. Tables of
 /// names are full at 7/8 of a power of two.
 const SIZES: [usize; 5] = [10_000, 14_337, 16_383, 16_384, 20_000];
@@ -156,14 +158,18 @@ fn member(node: usize) -> Member {
 
 #[test]
 fn suspicions_and_refutations_do_not_grow_the_heap() {
+    let thousands = sized(2, 10);
     let mut churn = Churn::new();
     churn.live(1_000);
     let before = *churn.protocol.stats();
-    let info = measure(|| churn.live(11_000));
+    let info = measure(|| churn.live(1_100 * thousands as usize));
     let stats = churn.protocol.stats();
     let [suspicions, deaths] = [stats.suspicions - before.suspicions, stats.deaths - before.deaths];
     println!("{suspicions} suspicions, {deaths} deaths: {info:?}");
-    assert!(suspicions > 10_000 && deaths > 1_000, "too few suspicions or deaths");
+    assert!(
+        suspicions > 1_000 * thousands && deaths > 100 * thousands,
+        "too few suspicions or deaths"
+    );
     let grown = info.bytes_current;
     assert!(grown.abs() <= 1_024, "the heap has changed by {grown} bytes");
 }

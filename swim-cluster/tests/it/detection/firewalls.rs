@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
 
 use crate::support::rerouted::two_addresses;
-use crate::support::{addr, alive, buffered, builder, over, sweep};
+use crate::support::{addr, alive, buffered, builder, over, sized, sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -63,7 +63,7 @@ impl<T: Transport> Hooks<T> for BehindRules {
     }
 }
 
-/// Six members that tolerate a pause of two minutes.
+/// Members that tolerate a pause of two minutes.
 struct Cluster {
     network: Network,
     rules: Rules,
@@ -72,8 +72,12 @@ struct Cluster {
 
 impl Cluster {
     async fn start(seed: u64) -> Self {
+        Self::of(6, seed).await
+    }
+
+    async fn of(count: u8, seed: u64) -> Self {
         let (network, rules, mut nodes) = (Network::new(), Rules::default(), BTreeMap::new());
-        for number in 1..=6 {
+        for number in 1..=count {
             let inner = network.bind(addr(number)).unwrap();
             let node = Node::builder()
                 .name(format!("n{number}"))
@@ -86,7 +90,7 @@ impl Cluster {
             nodes.insert(number, (node, events));
         }
         for (node, _) in nodes.values() {
-            alive(node, 6).await;
+            alive(node, count.into()).await;
         }
         sleep(15 * SECOND).await;
         Self { network, rules, nodes }
@@ -127,7 +131,7 @@ impl Cluster {
 
 #[tokio::test(start_paused = true)]
 async fn rejecting_host_lives_until_it_really_crashes() {
-    let mut cluster = Cluster::start(1).await;
+    let mut cluster = Cluster::of(sized(4, 6), 1).await;
     // The last one lasts beyond the renewal of the watch.
     for seconds in [2, 2, 2, 2, 2, 100, 100] {
         cluster.reject_for(3, seconds * SECOND).await;
@@ -136,12 +140,12 @@ async fn rejecting_host_lives_until_it_really_crashes() {
     cluster.reject_for(3, 2 * SECOND).await;
     cluster.crash(3).await;
     sleep(SECOND).await;
-    assert_eq!(cluster.deaths(), [("n3".to_owned(), 5)]);
+    assert_eq!(cluster.deaths(), [("n3".to_owned(), cluster.nodes.len())]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn watch_returns_soon_after_a_long_rejection() {
-    let mut cluster = Cluster::start(1).await;
+    let mut cluster = Cluster::of(sized(3, 6), 1).await;
     cluster.set(3, Some(Rejects::Streams));
     // The watch from before ends meanwhile.
     sleep(3_700 * SECOND).await;
@@ -149,7 +153,7 @@ async fn watch_returns_soon_after_a_long_rejection() {
     sleep(31 * SECOND).await;
     cluster.crash(3).await;
     sleep(SECOND).await;
-    assert_eq!(cluster.deaths(), [("n3".to_owned(), 5)]);
+    assert_eq!(cluster.deaths(), [("n3".to_owned(), cluster.nodes.len())]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -305,25 +309,26 @@ async fn crash_beside_planned_restarts_has_one_victim() {
 
 #[tokio::test(start_paused = true)]
 async fn closed_port_is_one_death_until_it_opens() {
-    let mut cluster = Cluster::start(1).await;
+    let mut cluster = Cluster::of(sized(4, 6), 1).await;
+    let count = cluster.nodes.len();
     let closed = cluster.nodes[&1].0.clone();
     cluster.set(1, Some(Rejects::All));
     sleep(150 * SECOND).await;
-    assert_eq!(cluster.deaths(), [("n1".to_owned(), 5)]);
+    assert_eq!(cluster.deaths(), [("n1".to_owned(), count - 1)]);
     assert!(closed.info().await.unwrap().unreached.is_some());
-    assert!(!closed.members().has_quorum(6));
+    assert!(!closed.members().has_quorum(count));
 
     // Neither a new record nor the end of the tombstones brings it back.
     closed.update_metadata("role", "db").await.unwrap();
     for _ in 0..40 {
         sleep(10 * SECOND).await;
-        assert_eq!(cluster.nodes[&2].0.members().live_count(), 5);
+        assert_eq!(cluster.nodes[&2].0.members().live_count(), count - 1);
     }
 
     cluster.set(1, None);
     sleep(20 * SECOND).await;
     assert_eq!(cluster.deaths(), []);
     assert!(closed.info().await.unwrap().unreached.is_none());
-    assert!(closed.members().has_quorum(6));
+    assert!(closed.members().has_quorum(count));
     assert!(cluster.nodes[&2].0.members().get("n1").unwrap().has_metadata("role", "db"));
 }

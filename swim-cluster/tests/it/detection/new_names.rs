@@ -6,7 +6,7 @@ use swim_cluster::{EventItem, EventKind, Node, NodeBuilder, Options};
 use swim_transport::Network;
 use tokio::time::sleep;
 
-use crate::support::{Buffered, SEED, addr, buffered, sweep};
+use crate::support::{Buffered, SEED, addr, buffered, sized, sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_secs(30);
@@ -71,7 +71,7 @@ async fn restart(
 #[tokio::test(start_paused = true)]
 async fn quick_successor_hides_no_crash() {
     for delay in sweep([1, 0, 20]).map(Duration::from_millis) {
-        for count in [2, 3, 12] {
+        for count in [2, 3].into_iter().chain(sized(None, Some(12))) {
             let network = Network::new();
             let mut nodes = cluster(&network, count, |it| it).await;
             (1..=count).for_each(|number| network.set_delay(addr(number), delay));

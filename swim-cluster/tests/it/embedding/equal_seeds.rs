@@ -6,7 +6,7 @@ use swim_cluster::{EventItem, Members, Node};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
 
-use crate::support::{addr, cluster, spawn, until};
+use crate::support::{addr, cluster, sized, spawn, until};
 
 /// Returns the member events of all nodes with their times, while members are cut off and stop.
 #[tokio::main(flavor = "current_thread", start_paused = true)]
@@ -37,7 +37,7 @@ async fn history() -> Vec<String> {
 fn equal_seeds_give_equal_events() {
     let first = history();
     assert!(first.iter().any(|event| event.ends_with("Died")), "{first:?}");
-    (0..3).for_each(|_| assert_eq!(history(), first));
+    (0..sized(1, 3)).for_each(|_| assert_eq!(history(), first));
 }
 
 /// Restarts the third node with the same seed and epoch. Returns the incarnations of its new runs.

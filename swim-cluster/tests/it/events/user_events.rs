@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::support::{addr, builder, cluster, cluster_of, options, over, spawn};
+use crate::support::{addr, builder, cluster, cluster_of, options, over, sized, spawn};
 use swim_cluster::{
     Answers, BroadcastError, Decline, EventItem, EventStream, MemberState, Node, Query, QueryItem,
     ReceivedQuery, Reply, RespondError, UserEvent,
@@ -487,7 +487,7 @@ async fn twenty_percent_loss_loses_no_event() {
 async fn event_reaches_32_agents_in_half_a_second() {
     let agents = cluster(&Network::new(), 32).await;
     let mut took = Vec::new();
-    for round in 0..9 {
+    for round in 0..sized(3, 9) {
         let mut streams: Vec<_> = agents.iter().map(Node::events).collect();
         let started = Instant::now();
         agents[round].send_event("e", "").await.unwrap();
@@ -498,8 +498,9 @@ async fn event_reaches_32_agents_in_half_a_second() {
         tokio::time::sleep(Duration::from_secs(5)).await;
     }
     took.sort();
-    println!("all 32 had it after {:?} (median of 9), {:?} at most", took[4], took[8]);
-    assert!(took[4] < Duration::from_millis(500), "{took:?}");
+    let median = took[took.len() / 2];
+    println!("all 32 had it after {took:?}");
+    assert!(median < Duration::from_millis(500), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::support::{Raw, addr, cluster};
+use crate::support::{Raw, addr, cluster, sized};
 use bytes::BytesMut;
 use proptest::prelude::*;
 use swim_core::{
@@ -212,7 +212,8 @@ async fn agent_with_key_sends_no_message_to_plaintext_peers() {
     let others: Vec<_> = others.into_iter().map(|&at| Raw::new(&network, at)).collect();
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let some = prop::collection::vec(message(), 1..5);
-    for round in 0..500 {
+    let rounds = sized(100, 500);
+    for round in 0..rounds {
         let messages = some.new_tree(&mut runner).unwrap().current();
         let raw = &others[round % others.len()];
         raw.send(1, &messages);
@@ -223,8 +224,8 @@ async fn agent_with_key_sends_no_message_to_plaintext_peers() {
     tokio::time::sleep(LONG).await;
     let held = agent.info().await.unwrap().counters;
     let sent = (held.datagrams_sent, held.streams_opened, held.stream_bytes_sent);
-    assert_eq!(sent, (0, 0, 500), "one zero byte answers each stream: {held:?}");
-    assert_eq!(held.refused_plain, 1_000);
+    assert_eq!(sent, (0, 0, rounds as u64), "one zero byte answers each stream: {held:?}");
+    assert_eq!(held.refused_plain, 2 * rounds as u64);
     for raw in &others {
         let link = network.traffic(addr(1), raw.transport.local_addr());
         assert_eq!((link.datagrams, link.streams, link.lost()), (0, 0, 0));
@@ -232,7 +233,7 @@ async fn agent_with_key_sends_no_message_to_plaintext_peers() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 12, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: sized(3, 12), ..ProptestConfig::default() })]
 
     /// All addresses that never answered receive at most three times the bytes that were sent, in
     /// total.

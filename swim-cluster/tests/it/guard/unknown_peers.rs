@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::support::{
     Raw, SEED, addr, alive, buffered, builder, cluster, crowd, gossip_of, member, options, over,
-    spawn, state, without_validation,
+    sized, spawn, state, without_validation,
 };
 use swim_cluster::Node;
 use swim_cluster::diagnostics::Incident;
@@ -278,7 +278,8 @@ async fn check_name_conflict(bytes: [usize; 2]) {
 
 #[tokio::test(start_paused = true)]
 async fn name_conflict_is_reported_for_any_metadata_size() {
-    for bytes in [[0, 0], [8, 8], [0, 8], [8, 0], [60, 60], [500, 0], [0, 500], [500, 500]] {
+    let sizes = [[0, 0], [500, 0], [0, 500], [500, 500], [8, 8], [0, 8], [8, 0], [60, 60]];
+    for bytes in sizes.into_iter().take(sized(4, sizes.len())) {
         check_name_conflict(bytes).await;
     }
 }

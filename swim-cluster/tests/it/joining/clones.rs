@@ -8,7 +8,7 @@ use swim_transport::Network;
 use tokio::time::sleep;
 
 use crate::support::rerouted::{BALANCER, balanced};
-use crate::support::{addr, alive, buffered, builder, cluster, options, until};
+use crate::support::{addr, alive, buffered, builder, cluster, options, sized, until};
 
 /// Starts a node with the name of an agent at address 50.
 async fn namesake(network: &Network, name: &str, boot_epoch: u32, seeds: &[u8]) -> Node {
@@ -74,7 +74,7 @@ async fn refused_clone_gains_nothing_from_pauses() {
 
 #[tokio::test(start_paused = true)]
 async fn cloned_seed_evicts_nobody() {
-    for (size, joining) in [(4, 1), (4, 2), (9, 0), (9, 7)] {
+    for (size, joining) in [(4, 1), (4, 2), (9, 0), (9, 7)].into_iter().take(sized(2, 4)) {
         let network = Network::new();
         let agents = cluster(&network, size).await;
         let _clone = namesake(&network, "n3", 9, &[]).await;

@@ -8,7 +8,7 @@ use swim_transport::{Direction, Network};
 use tokio::time::{Instant, sleep};
 
 use crate::support::rerouted::firewalled;
-use crate::support::{alive, builder, cluster, options, over, spawn};
+use crate::support::{alive, builder, cluster, options, over, sized, spawn};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -277,7 +277,7 @@ async fn tireless_writer_delays_nobody() {
             sleep(SECOND / 500).await;
         }
     });
-    for round in 0..10 {
+    for round in 0..sized(4, 10) {
         sleep(SECOND).await;
         nodes[2].kv().set("k", [round]).await.unwrap();
         assert!(until_value(&nodes, "n3", "k", Some(&[round])).await < SECOND / 5);
@@ -293,19 +293,21 @@ async fn tireless_writer_delays_nobody() {
 
 #[tokio::test(start_paused = true)]
 async fn newcomer_gets_each_byte_once() {
+    let count: u8 = sized(8, 20);
+    let old = usize::from(count);
     let network = Network::new();
-    let mut nodes = cluster(&network, 20).await;
+    let mut nodes = cluster(&network, count).await;
     for node in &nodes {
         fill(node, 100, 500).await.unwrap();
     }
     sleep(20 * SECOND).await;
     let (before, start) = (bytes(&network), Instant::now());
     nodes.push(spawn(&network, 21).await);
-    nodes[20].kv().set("k", "early").await.unwrap();
-    nodes[20].kv().synced().await.unwrap();
-    assert!(start.elapsed() < SECOND * 4 / 10 && nodes[20].kv().find("99").len() == 20);
+    nodes[old].kv().set("k", "early").await.unwrap();
+    nodes[old].kv().synced().await.unwrap();
+    assert!(start.elapsed() < SECOND * 4 / 10 && nodes[old].kv().find("99").len() == old);
     assert!(until_value(&nodes, "n21", "k", Some(b"early")).await < 2 * SECOND);
-    assert!(bytes(&network) - before < 1_100_000, "{}", bytes(&network) - before);
+    assert!(bytes(&network) - before < 55_000 * u64::from(count), "{}", bytes(&network) - before);
 }
 
 #[tokio::test(start_paused = true)]
@@ -313,14 +315,14 @@ async fn idle_data_costs_few_bytes() {
     let mut costs = Vec::new();
     for has_data in [false, true] {
         let network = Network::new();
-        let nodes = cluster(&network, 20).await;
+        let nodes = cluster(&network, sized(6, 20)).await;
         for node in nodes.iter().filter(|_| has_data) {
             fill(node, 10, 100).await.unwrap();
         }
         sleep(30 * SECOND).await;
         let before = network.total_traffic().bytes;
         sleep(100 * SECOND).await;
-        costs.push((network.total_traffic().bytes - before) / 100 / 20);
+        costs.push((network.total_traffic().bytes - before) / 100 / nodes.len() as u64);
     }
     assert!(costs[1] <= costs[0] + 5, "{costs:?}");
 }

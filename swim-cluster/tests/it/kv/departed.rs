@@ -10,7 +10,7 @@ use swim_kv::Replicator;
 use swim_transport::{Direction, Faulty, Network, Protocol};
 use tokio::time::sleep;
 
-use crate::support::{addr, builder, over, state};
+use crate::support::{addr, builder, over, sized, state, sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// Far longer than the time for which all members compare the keys of a departed one.
@@ -64,18 +64,23 @@ async fn traffic(network: &Network, writer: &Node) -> [u64; 2] {
 
 #[tokio::test(start_paused = true)]
 async fn traffic_is_normal_soon_after_a_deployment() {
+    let (size, replaced) = sized((8, 6), (20, 16));
     let network = Network::new();
-    let mut nodes = cluster(&network, 20).await;
-    for number in 21..=36 {
+    let mut nodes = cluster(&network, size).await;
+    for number in size + 1..=size + replaced {
         nodes.push(start(&network, number).await);
-        nodes.remove(4).leave().await.unwrap();
+        nodes.remove(usize::from(size - replaced)).leave().await.unwrap();
         sleep(2 * SECOND).await;
     }
     sleep(40 * SECOND).await;
     let after_deployment = traffic(&network, &nodes[1]).await;
-    assert_eq!(nodes[0].kv().all().iter().count(), 36, "the keys stay readable");
+    assert_eq!(
+        nodes[0].kv().all().iter().count(),
+        usize::from(size + replaced),
+        "the keys stay readable"
+    );
     sleep(300 * SECOND).await;
-    assert_eq!(nodes[0].kv().all().iter().count(), 20);
+    assert_eq!(nodes[0].kv().all().iter().count(), usize::from(size));
     let normal = traffic(&network, &nodes[1]).await;
     for (at, phase) in ["idle", "with writes"].into_iter().enumerate() {
         let (bytes, normal) = (after_deployment[at], normal[at]);
@@ -86,7 +91,8 @@ async fn traffic_is_normal_soon_after_a_deployment() {
 
 #[tokio::test(start_paused = true)]
 async fn last_write_reaches_member_after_any_outage() {
-    for outage in [SECOND / 2, 3 * SECOND, 15 * SECOND, 28 * SECOND, OUTAGE] {
+    let outages = [SECOND / 2, OUTAGE, 3 * SECOND, 15 * SECOND, 28 * SECOND];
+    for outage in outages.into_iter().take(sized(2, outages.len())) {
         for has_earlier_write in [false, true] {
             let network = Network::new();
             let nodes = cluster(&network, 5).await;
@@ -109,7 +115,7 @@ async fn last_write_reaches_member_after_any_outage() {
 /// The other side takes the owner for dead, so neither side sees a change when they meet again.
 #[tokio::test(start_paused = true)]
 async fn last_write_crosses_a_healed_partition() {
-    for cut_off in [2, 6] {
+    for cut_off in sweep([6, 2]) {
         let network = Network::new();
         let mut nodes = cluster(&network, 9).await;
         split(&network, cut_off, 9);

@@ -9,9 +9,11 @@ use swim_node::Extension as _;
 use swim_transport::Network;
 use tokio::time::{sleep, timeout};
 
-use crate::support::{Raw, addr, builder, crowd, options};
+use crate::support::{Raw, addr, builder, crowd, options, sized};
 
 const MINUTE: Duration = Duration::from_secs(60);
+/// A frame lists the heads of 2,048 members.
+const TWO_PAGES: u16 = 2_200;
 
 async fn spawn(network: &Network, number: u8) -> Node {
     // The crowd answers no probe.
@@ -50,7 +52,7 @@ fn copies(node: &Node) -> usize {
 #[tokio::test(start_paused = true)]
 async fn new_member_fetches_more_heads_than_one_frame() {
     let network = Network::new();
-    let (first, members) = spawn_with_crowd(&network, 15_500).await;
+    let (first, members) = spawn_with_crowd(&network, sized(TWO_PAGES, 15_500)).await;
     give_keys(&first, &members).await;
     let new = spawn(&network, 2).await;
     timeout(MINUTE, new.kv().synced()).await.unwrap().unwrap();
@@ -83,7 +85,7 @@ async fn repair_and_pages_survive_large_gaps() {
 #[tokio::test(start_paused = true)]
 async fn new_members_do_not_end_each_others_pages() {
     let network = Network::new();
-    let (first, members) = spawn_with_crowd(&network, 5_000).await;
+    let (first, members) = spawn_with_crowd(&network, sized(TWO_PAGES, 5_000)).await;
     let second = spawn(&network, 2).await;
     second.kv().synced().await.unwrap();
     first.kv().synced().await.unwrap();

@@ -6,7 +6,7 @@ use swim_cluster::Node;
 use swim_transport::Network;
 use tokio::time::{sleep, timeout};
 
-use crate::support::{addr, builder, spawn};
+use crate::support::{addr, builder, sized, spawn};
 
 const SECOND: Duration = Duration::from_secs(1);
 const OLD: u8 = 3;
@@ -66,7 +66,7 @@ async fn new_members_do_not_confirm_each_other() {
 
 #[tokio::test(start_paused = true)]
 async fn cut_at_any_moment_gives_no_false_success() {
-    for millis in (0..240).step_by(20) {
+    for millis in (0..240).step_by(sized(60, 20)) {
         let network = Network::new();
         let (_old, new) = join(&network, 1).await;
         sleep(Duration::from_millis(millis)).await;

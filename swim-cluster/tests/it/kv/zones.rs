@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::support::{buffered, sweep};
+use crate::support::{buffered, sized, sweep};
 use swim_cluster::{Node, Options};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
@@ -92,7 +92,7 @@ impl Zones {
 #[tokio::test(start_paused = true)]
 async fn change_enters_each_zone_at_most_twice() {
     for count in sweep([3, 10]) {
-        let zones = Zones::start(30, count).await;
+        let zones = Zones::start(sized(15, 30), count).await;
         for size in [VALUE, 20_000] {
             let copies = zones.copies_per_change(size).await;
             assert!(copies <= 2.0 * (count - 1) as f64, "{count} zones, {size} bytes: {copies}");
@@ -114,7 +114,7 @@ async fn no_frozen_member_blocks_a_zone() {
 
 #[tokio::test(start_paused = true)]
 async fn repair_crosses_zones_after_any_cut() {
-    let zones = Zones::start(12, 3).await;
+    let zones = Zones::start(sized(6, 12), 3).await;
     for (seconds, most) in [(1, 2), (3, 12), (40, 40)] {
         zones.far_pairs().for_each(|(from, to)| zones.network.cut_one_way(from, to));
         zones.nodes[1].kv().set("k", [seconds]).await.unwrap();

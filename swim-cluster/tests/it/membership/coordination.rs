@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::support::{addr, alive, builder, cluster, cluster_of, options, state, sweep, until};
+use crate::support::{
+    addr, alive, builder, cluster, cluster_of, options, sized, state, sweep, until,
+};
 use swim_cluster::{MemberState, Node, Options};
 use swim_transport::Network;
 use tokio::time::sleep;
@@ -193,7 +195,7 @@ async fn members_that_left_are_not_missing() {
     agents.pop().unwrap().leave().await.unwrap();
     agents.pop().unwrap().abort().await;
     // The dead member is reaped, and counts as long as it is listed as failed.
-    sleep(Duration::from_secs(600)).await;
+    sleep(Duration::from_secs(sized(120, 600))).await;
     let side = agents[0].members().side();
     assert_eq!((side.live, side.known), (2, 3));
     assert!(agents[0].members().has_quorum(3) && !agents[0].members().has_quorum(4));

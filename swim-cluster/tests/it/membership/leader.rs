@@ -8,7 +8,7 @@ use swim_cluster::{
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
 
-use crate::support::{addr, alive, builder, cluster, options, state, sweep};
+use crate::support::{addr, alive, builder, cluster, options, sized, state, sweep};
 
 const STABLE: Duration = Duration::from_secs(30);
 const SECOND: Duration = Duration::from_secs(1);
@@ -155,7 +155,7 @@ async fn return_at_the_verdict_leaves_a_leader() {
         nodes.push(builder(&network, number).options(options).spawn().await.unwrap());
     }
     for side in sweep([2, 1]) {
-        for tenths in 52..72 {
+        for tenths in (52..72).step_by(sized(3, 1)) {
             sleep(2 * stable_for).await;
             split(&network, side, 5);
             sleep(tenths * SECOND / 10).await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::support::{addr, alive, builder, cluster, options, spawn, sweep};
+use crate::support::{addr, alive, builder, cluster, options, sized, spawn, sweep};
 use swim_cluster::{EventItem, Node};
 use swim_core::{MemberState, Options};
 use swim_transport::Network;
@@ -19,7 +19,8 @@ async fn again(network: &Network) -> Node {
 async fn restarted_seed_is_found_by_other_members() {
     let network = Network::new();
     let mut agents = cluster(&network, 3).await;
-    sleep(Duration::from_secs(600)).await;
+    // Until all joins have ended and no gossip is left.
+    sleep(Duration::from_secs(sized(120, 600))).await;
     agents.remove(0).leave().await.unwrap();
     agents.push(again(&network).await);
     sleep(Duration::from_secs(15)).await;
@@ -30,7 +31,7 @@ async fn restarted_seed_is_found_by_other_members() {
 
 #[tokio::test(start_paused = true)]
 async fn quickly_restarted_seed_knows_all_within_seconds() {
-    for count in [2, 10] {
+    for count in [2, sized(5, 10)] {
         let network = Network::new();
         let mut agents = cluster(&network, count).await;
         // Until all joins have ended and no gossip is left.
@@ -46,7 +47,8 @@ async fn quickly_restarted_seed_knows_all_within_seconds() {
 async fn joining_through_a_restarted_seed_reaches_the_cluster() {
     let network = Network::new();
     let mut agents = cluster(&network, 4).await;
-    sleep(Duration::from_secs(600)).await;
+    // Until all joins have ended and no gossip is left.
+    sleep(Duration::from_secs(sized(120, 600))).await;
     agents.remove(0).abort().await;
     // The newcomer joins the seed before another member pings the seed.
     agents.push(again(&network).await);

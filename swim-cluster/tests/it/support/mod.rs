@@ -320,6 +320,10 @@ pub(crate) fn all_messages_about(
 
 /// Returns the first of some seeds or sizes. With `SWIM_SWEEP=1`, as in CI, it returns all.
 pub(crate) fn sweep<T>(all: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
-    let is_whole = std::env::var_os("SWIM_SWEEP").is_some_and(|it| it == "1");
-    all.into_iter().take(if is_whole { usize::MAX } else { 1 })
+    all.into_iter().take(sized(1, usize::MAX))
+}
+
+/// Returns a size or a number of seeds: `full` with `SWIM_SWEEP=1`, as in CI, and else `quick`.
+pub(crate) fn sized<T>(quick: T, full: T) -> T {
+    if std::env::var_os("SWIM_SWEEP").is_some_and(|it| it == "1") { full } else { quick }
 }

@@ -8,7 +8,7 @@ use swim_cluster::{Node, Options};
 use swim_transport::{Direction, Faults, Faulty, Hooked, Hooks, Network, Protocol, Transport};
 use tokio::time::sleep;
 
-use crate::support::{addr, alive, options, over};
+use crate::support::{addr, alive, options, over, sized};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -80,7 +80,7 @@ async fn pause_sends_no_keys_into_blocked_tcp() {
 
 #[tokio::test(start_paused = true)]
 async fn all_mark_keys_that_cannot_arrive() {
-    let (nodes, faults) = mesh(&Network::new(), 24, options(1)).await;
+    let (nodes, faults) = mesh(&Network::new(), sized(8, 24), options(1)).await;
     faults[0].block_protocol(Protocol::Tcp, Direction::Both);
     nodes[0].kv().set("k", [7; 2_000]).await.unwrap();
     sleep(20 * SECOND).await;

@@ -2,8 +2,8 @@
 
 use swim_core::{EventKind, MemberState, Options};
 
-use crate::support::Cluster;
 use crate::support::lone::Lone;
+use crate::support::{Cluster, sized};
 
 fn unhealthy() -> Lone {
     let mut lone = Lone::settled(30, Options::lan());
@@ -27,7 +27,7 @@ fn only_timely_answers_restore_health_quickly() {
 
 #[test]
 fn earlier_outages_do_not_delay_the_next_report() {
-    for seed in 0..20 {
+    for seed in 0..sized(5, 20) {
         let mut cluster = Cluster::converged(seed, 7, Options::lan());
         for lost in 0..3 {
             cluster.split(&[&[lost], &Vec::from_iter((0..7).filter(|&it| it != lost))]);

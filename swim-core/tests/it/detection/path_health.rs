@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::support::Cluster;
 use crate::support::lone::{Lone, accusation, alive};
+use crate::support::{Cluster, sized};
 use crate::support::{addr, id, with};
 use swim_core::{EventKind, Mechanisms, Member, MemberState, MemberUpdate, Options};
 
@@ -57,7 +57,7 @@ fn mark_spreads_in_time(seed: u64, outwards: bool) -> bool {
 
 #[test]
 fn loss_inwards_marks_node_until_it_recovers() {
-    assert!((0..4).all(|seed| mark_spreads_in_time(seed, false)));
+    assert!((0..sized(1, 4)).all(|seed| mark_spreads_in_time(seed, false)));
 }
 
 #[test]

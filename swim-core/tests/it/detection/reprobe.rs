@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::collections::BTreeSet;
 
 use crate::support::lone::{Lone, accusation};
-use crate::support::{Cluster, Sent, addr, id, with};
+use crate::support::{Cluster, Sent, addr, id, sized, with};
 use swim_core::{EventKind, GossipMessage, Mechanisms, MemberState, Options, Reason};
 
 /// Creates a settled cluster and starts to record its messages.
@@ -128,7 +128,7 @@ fn held(seed: u64, mechanisms: Mechanisms) -> (usize, usize) {
 
 #[test]
 fn delayed_node_accuses_no_member() {
-    for seed in 0..5 {
+    for seed in 0..sized(1, 5) {
         assert_eq!(held(seed, Mechanisms::all()), (0, 0), "seed {seed}");
     }
     let (died, _) = held(0, Mechanisms { deaf_guard: false, ..Mechanisms::all() });

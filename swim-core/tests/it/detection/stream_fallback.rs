@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use crate::support::{Cluster, addr, id};
+use crate::support::{Cluster, addr, id, sized};
 use swim_core::{EventKind, GossipMessage, Mechanisms, MemberState, Options};
 
 fn settled(seed: u64, n: usize) -> Cluster {
@@ -159,7 +159,7 @@ fn reunited(
 
 #[test]
 fn partitions_reconnect_by_stream() {
-    for seed in 0..5 {
+    for seed in 0..sized(1, 5) {
         let halves = reunited(seed, &[0, 1, 2, 3], |_, _| true);
         let rack = reunited(seed, &[5, 6], |_, _| true);
         let between = reunited(seed, &[0, 1, 2, 3], |from, to| (from < 4) != (to < 4));

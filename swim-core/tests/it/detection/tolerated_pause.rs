@@ -5,7 +5,7 @@ use std::time::Duration;
 use swim_core::{ConfigError, EventKind, GossipProtocol, Mechanisms, MemberState, Options, Timers};
 
 use crate::support::lone::{Lone, accusation};
-use crate::support::{Cluster, addr, id, with};
+use crate::support::{Cluster, addr, id, sized, with};
 
 const SECOND: u64 = 1_000_000;
 
@@ -87,7 +87,7 @@ fn paused_member_is_never_reported_dead() {
 
 #[test]
 fn outage_of_accusers_does_not_count() {
-    for (seed, members) in (0..6).zip([7, 16, 40].into_iter().cycle()) {
+    for (seed, members) in (0..sized(2, 6)).zip([7, 16, 40].into_iter().cycle()) {
         for seconds in [3.0, 4.0] {
             let mut cluster = Cluster::converged(seed, members, Options::lan());
             let all = Vec::from_iter(0..members);
@@ -151,7 +151,7 @@ fn short_outage_delays_a_verdict_by_its_length() {
 #[test]
 fn pause_starts_after_the_outage_of_a_lone_accuser() {
     for (is_mute, is_deaf) in [(true, false), (false, true), (true, true)] {
-        for seed in 0..160 {
+        for seed in 0..sized(25, 160) {
             let mut cluster = Cluster::converged(seed, 6, Options::lan());
             for other in 1..6 {
                 if is_mute {

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 
 use crate::support::lone::{Lone, claim};
-use crate::support::{Cluster, addr, id};
+use crate::support::{Cluster, addr, id, sized};
 use swim_core::{
     EventKind, GossipAction, GossipMessage, Member, MemberId, MemberState, MemberUpdate, Options,
 };
@@ -72,7 +72,7 @@ fn forged_mass_removal_does_not_spread() {
 
 #[test]
 fn forged_leave_is_refuted_within_a_second() {
-    for seed in 120..130 {
+    for seed in 120..sized(122, 130) {
         let mut cluster = Cluster::converged(seed, N, Options::default());
         cluster.run(10.0);
         forge(&mut cluster, &[VICTIM], MemberState::Left, None);

@@ -5,7 +5,7 @@ use swim_core::{
 };
 
 use crate::support::lone::{Lone, claim};
-use crate::support::{Cluster, ManualClock, addr, id};
+use crate::support::{Cluster, ManualClock, addr, id, sized};
 
 #[test]
 fn leave_completes_after_distinct_acknowledgements() {
@@ -60,7 +60,8 @@ fn is_reported_as_failed(seed: u64) -> bool {
 
 #[test]
 fn leave_right_after_join_reaches_all() {
-    let failed: Vec<u64> = (0..100).filter(|&seed| is_reported_as_failed(seed)).collect();
+    let failed: Vec<u64> =
+        (0..sized(25, 100)).filter(|&seed| is_reported_as_failed(seed)).collect();
     assert!(failed.is_empty(), "seeds {failed:?}");
 }
 

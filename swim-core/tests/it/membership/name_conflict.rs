@@ -1,6 +1,6 @@
 //! Name conflicts between two nodes, and nodes that change their address.
 
-use crate::support::{Cluster, addr, id};
+use crate::support::{Cluster, addr, id, sized};
 use swim_core::{EventKind, MemberEvent, MemberState, Options, Reason};
 
 const N: usize = 8;
@@ -72,7 +72,8 @@ fn name_conflict_is_reported_with_both_addresses() {
 #[test]
 fn simultaneous_name_conflict_is_reported() {
     let (mut others, mut missed) = (0, 0);
-    for (seed, first, second) in (0..8).flat_map(|seed| [(seed, 20, 21), (seed, 21, 20)]) {
+    for (seed, first, second) in (0..sized(3, 8)).flat_map(|seed| [(seed, 20, 21), (seed, 21, 20)])
+    {
         let mut cluster = Cluster::converged(seed, N, Options::default());
         cluster.crash(NAME);
         cluster.run(400.0);

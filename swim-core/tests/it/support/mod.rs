@@ -49,12 +49,12 @@ pub(crate) fn gossiping_all() -> Options {
     with(Mechanisms { checks: false, ..Mechanisms::all() })
 }
 
-/// Returns a configuration with this many cases. Failed cases run first: their seeds are kept in a
-/// file beside the test.
+/// Returns a configuration with this many cases in a sweep. Failed cases run first: their seeds are
+/// kept in a file beside the test.
 pub(crate) fn cases(cases: u32) -> ProptestConfig {
     let beside = FileFailurePersistence::WithSource("proptest-regressions");
     ProptestConfig {
-        cases,
+        cases: sized(cases / 4, cases),
         failure_persistence: Some(Box::new(beside)),
         // ChaCha, the default generator, takes longer in a debug build than the code under test.
         rng_algorithm: RngAlgorithm::XorShift,
@@ -347,4 +347,9 @@ impl Cluster {
         while !holds(self) && self.step(end) {}
         (self.clock.micros() - start) as f64 / 1e6
     }
+}
+
+/// Returns a size or a number of seeds: `full` with `SWIM_SWEEP=1`, as in CI, and else `quick`.
+pub(crate) fn sized<T>(quick: T, full: T) -> T {
+    if std::env::var_os("SWIM_SWEEP").is_some_and(|it| it == "1") { full } else { quick }
 }

@@ -1,7 +1,7 @@
 //! Repair of user events: members receive events that they missed, but none from before they
 //! joined.
 
-use crate::support::{Cluster, addr};
+use crate::support::{Cluster, addr, sized};
 use swim_core::{GossipMessage, Options};
 
 fn names(prefix: &str, count: usize) -> Vec<String> {
@@ -31,7 +31,7 @@ fn missed_event_is_repaired_without_new_events() {
 
 #[test]
 fn event_soon_reaches_all_while_others_fail() {
-    for seed in 0..60 {
+    for seed in 0..sized(20, 60) {
         let mut cluster = Cluster::converged(seed, 8, Options::default());
         cluster.split(&[&[0, 1, 2, 3, 4], &[5, 6, 7]]);
         cluster.run(0.5 + (seed % 20) as f64 / 7.0);
@@ -206,7 +206,7 @@ fn joined_node_with_fast_clock_receives_events() {
 
 #[test]
 fn events_pass_the_one_bridge_in_both_directions() {
-    for seed in 0..4 {
+    for seed in 0..sized(1, 4) {
         let mut cluster = Cluster::converged(seed, 30, Options::default());
         for other in 2..30 {
             cluster.cut(0, other);

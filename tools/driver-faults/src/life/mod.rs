@@ -30,12 +30,11 @@ const FIXED_SEEDS: &[u64] = &[
     31352, // A restarted agent learns of a suspected seed only from its second peer.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
-const QUICK_SEEDS: usize = 8;
+const QUICK_SEEDS: usize = 4;
 
 #[test]
 fn clients_keep_their_answers() {
-    let is_sweep = std::env::var_os("SWIM_SWEEP").is_some_and(|it| it == "1");
-    let fixed = if is_sweep { FIXED_SEEDS } else { &FIXED_SEEDS[..QUICK_SEEDS] };
+    let fixed = crate::seeds::sweep(FIXED_SEEDS, QUICK_SEEDS);
     let mut failed = Vec::new();
     for seed in crate::seeds::selected_or(fixed) {
         let history = run::run(draw::plan(seed));
