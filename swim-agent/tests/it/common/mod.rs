@@ -50,6 +50,8 @@ pub(crate) fn swim(args: &[&str]) -> Command {
     allow_many_sockets();
     let mut command = Command::new(env!("CARGO_BIN_EXE_swim"));
     without_settings(&mut command).args(args).stdin(Stdio::null());
+    // With this, glibc asks no DNS server for the names that a test expects to be unknown.
+    command.env("RES_OPTIONS", "attempts:0");
     command
 }
 
