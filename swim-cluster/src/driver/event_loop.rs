@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use swim_transport::Transport;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::sources::{Channels, Sources, Wake};
 use super::{Driver, MAX_INPUTS};
@@ -46,7 +46,9 @@ impl Driver {
                 .next_timeout()
                 .map_or_else(|| Instant::now() + IDLE_SLEEP, Instant::from_std);
             if sleep.deadline() != timeout {
-                sleep.as_mut().reset(timeout);
+                // After a `reset` to a later time, the runtime would still wake up at the former
+                // one, such as the timeout of each answered ping.
+                sleep.set(sleep_until(timeout));
             }
             let wake = sources.next(&mut datagram, sleep.as_mut()).await;
             let is_datagram = matches!(wake, Wake::Datagram(_));

@@ -8,3 +8,4 @@ mod round_trip;
 mod shortages;
 mod successors;
 mod verdicts;
+mod wake_ups;
