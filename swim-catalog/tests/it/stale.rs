@@ -58,7 +58,10 @@ async fn only_answers_about_the_member_are_stale() {
     nodes[2].abort().await;
     until(|| healthy(asked) == ["n1", "n2"]).await;
 
+    let missing = format!("service/none?index={}", ask_consul(asked, "service/none").await.1);
     faults.clear();
+    let woken = tokio::time::timeout(90 * SECOND, ask_consul(asked, &missing)).await;
+    assert!(!woken.unwrap().0);
     until(|| !is_stale_in_dns(asked, "db")).await;
 }
 
