@@ -139,7 +139,7 @@ fn explain_check(table: &Entry<'_>, input: &Input<'_>, report: &mut Report) {
     let entries = table.entries(report);
     let (check, mut errors) = read_check(&entries);
     // A key that cannot be read is missing in `check`, which other keys must not be blamed for.
-    let is_whole = errors.is_empty();
+    let is_whole = errors.is_empty() && entries.iter().all(|it| Check::KEYS.contains(&it.key));
     let kinds = entries.iter().filter(|entry| Check::KINDS.contains(&entry.key)).count();
     for mistake in check.mistakes() {
         match mistake.key {
