@@ -64,13 +64,13 @@ def tested_targets(root: Path, command: str) -> Iterator[Json]:
 
 
 def rust_tests(file: Path, folder: Path, *, with_ignored: bool) -> Iterator[str]:
-    """Yields the tests of a module, and each end of the path of a file that has some."""
+    """Yields the tests of a module, and the path of a file that has some, with any of its folders."""
     text = file.read_text("utf-8")
     for attributes, name in FUNCTION.findall(text):
         is_test = re.search(r"(?m)^ *#\[(tokio::)?test\b", attributes)
         if is_test and (with_ignored or "#[ignore" not in attributes):
             yield name
-            yield from ("/".join(file.parts[it:]) for it in range(len(file.parts)))
+            yield from ("/".join(file.parts[it:]) for it in range(len(file.parts) - 1))
     for name in MODULE.findall(text):
         for child in filter(Path.exists, (folder / f"{name}.rs", folder / name / "mod.rs")):
             yield from rust_tests(child, folder / name, with_ignored=with_ignored)
@@ -82,7 +82,7 @@ def running_checks(root: Path) -> Iterator[str]:
     for command in commands(root, steps):
         program, *arguments = command.split()
         if "/" in program:
-            yield from (program, *(f"{program} {it}" for it in arguments))
+            yield from (program, *(f"{program} {it}" for it in arguments if it[0] != "-"))
         for target in tested_targets(root, command):
             file = Path(target["src_path"])
             yield from rust_tests(file, file.parent, with_ignored="--include-ignored" in arguments)

@@ -19,11 +19,11 @@ FILES = {
     "only.toml": "runner = 'case $CARGO_PKG_NAME in b) exec'",
     ".ci/s": "#!/usr/bin/env bash\n# t/no.py\na=${1:? t/no.py }\npython3 t/x.py --only disk",
 }
-NAMES = {"quick", "slow", "helper", "orphan", "tool", "used.rs", "lib.rs", "unused.rs"}
-NAMES |= {".ci/s", "t/no.py", "t/x.py disk", "t/x.py clock"}
+NAMES = {"quick", "slow", "helper", "orphan", "tool", "src/used.rs", "src/lib.rs", "src/unused.rs"}
+NAMES |= {".ci/s", "t/no.py", "t/x.py disk", "t/x.py clock", "t/x.py --only", "used.rs"}
 RUN_BY = {
-    "cargo test": {"quick", "used.rs"},
-    "cargo test -- --include-ignored": {"quick", "used.rs", "slow", "lib.rs"},
+    "cargo test": {"quick", "src/used.rs"},
+    "cargo test -- --include-ignored": {"quick", "src/used.rs", "slow", "src/lib.rs"},
     "cargo test --workspace --exclude=a": {"tool"},
     "cargo test --workspace --config only.toml": {"tool"},
     "cargo test --package={a,b} --test it": {"tool"},
