@@ -27,6 +27,7 @@ mod netlink {
     use rustix::io::{Errno, read};
     use rustix::net::netlink::SocketAddrNetlink;
     use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with, sockopt};
+    use swim_transport::internal::is_shortage;
     use tokio::io::Interest;
     use tokio::io::unix::AsyncFd;
 
@@ -51,7 +52,10 @@ mod netlink {
                 Self::Open(socket) => discard_reports(socket).await,
                 Self::Failed => Ok(()),
             };
-            if let Err(error) = result {
+            // After a shortage, the next wait tries again.
+            if let Err(error) = result
+                && !is_shortage(&error)
+            {
                 tracing::debug!(%error, "cannot use netlink: polling the address of this host");
                 *self = Self::Failed;
             }
