@@ -46,6 +46,9 @@ impl GossipProtocol {
                 if member.is_none() && self.is_about_forged_join(from, seq, name) {
                     return;
                 }
+                if self.join_attempts().is_some() && matches!(Seq::read(seq), Seq::Probe(_)) {
+                    self.engine.note_probe_during_join();
+                }
                 self.handle_from_member(instant, act, from, member, Message::Ping { seq });
             }
             MessageRef::Ack { seq, from: name } => {
@@ -117,7 +120,7 @@ impl GossipProtocol {
     fn is_about_forged_join(&self, from: SocketAddr, seq: u64, name: &str) -> bool {
         name == Kind::JOIN_QUESTION
             && matches!(Seq::read(seq), Seq::Cookie(_))
-            && !self.engine.may_join_by_datagram(from)
+            && !self.engine.may_join_by_datagram(self.clock.to_time(self.clock.now()), from)
     }
 
     /// Handles the updates in a `Gossip`, a `Sync` or a `Delta`.

@@ -339,6 +339,10 @@ fn forged_join_merges_no_clusters() {
 fn forged_join_adds_no_running_core() {
     let mut cluster = Cluster::new((0..2).map(config));
     let mut victim = Bare::new(&cluster, "bare", HOST, 1);
+    // Its own request to that address was lost, long ago.
+    victim.core.bootstrap(vec![addr(0)]);
+    victim.core.bootstrap(Vec::new());
+    victim.run(&mut cluster, 20 * SECOND);
     Bare::join(&mut cluster, HOST, 1);
     victim.run(&mut cluster, 10 * SECOND);
     assert!(victim.views.is_empty() && cluster.nodes[0].members().get("bare").is_none());
@@ -369,6 +373,26 @@ fn rejected_core_gets_no_members() {
     bare.run(&mut cluster, 60 * SECOND);
     assert!(bare.core.cluster_size() == 1 && bare.core.join_attempts().is_some());
     assert!(bare.views.is_empty() && cluster.nodes[0].members().get("bare").is_none());
+}
+
+#[test]
+fn rejected_restart_does_not_end_its_join() {
+    let mut cluster = Cluster::new((0..3).map(config).map(|mut config| {
+        config.admit = Some(Box::new(|it| match it.metadata.contains_key("banned") {
+            true => Err("not wanted".to_owned()),
+            false => Ok(()),
+        }));
+        config
+    }));
+    joined(&mut cluster, HOST, 1).run(&mut cluster, 10 * SECOND);
+    cluster.run(40 * SECOND);
+    cluster.sent.clear();
+    let mut bare = Bare::new(&cluster, "bare", HOST, 2);
+    let mut actions = bare.core.update_metadata("banned".into(), "yes".into());
+    actions.extend(bare.core.bootstrap(vec![addr(0)]));
+    bare.carry_out(&mut cluster, actions);
+    bare.run(&mut cluster, 90 * SECOND);
+    assert!(cluster.nodes[0].members().live_count() == 3 && bare.core.join_attempts().is_some());
 }
 
 #[test]

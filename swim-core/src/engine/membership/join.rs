@@ -2,7 +2,7 @@
 //!
 //! A node of `swim-node` answers a join by datagram once for each run. That answer can be lost,
 //! and a restart without a boot epoch gets none. An overdue join therefore also compares views with
-//! the seeds, as any member may, and ends when that has made a seed a member.
+//! the seeds, as any member may, and ends when a seed is a member and this node gets probes.
 
 use crate::engine::Engine;
 use crate::engine::message::{Dest, Message};
@@ -16,6 +16,8 @@ use crate::time::Time;
 struct PendingJoin<A> {
     seeds: Vec<A>,
     attempts: u32,
+    /// Whether a probe has arrived since the last attempt. A rejected node gets none.
+    is_probed: bool,
 }
 
 /// The join that is under way, and the answers that are expected.
@@ -25,6 +27,7 @@ pub(crate) struct Join<A> {
     /// Addresses that were asked and have not answered, latest last. Only their views count as
     /// answers.
     asked: Vec<A>,
+    last_attempt: Time,
     /// True if the driver sends each request by stream, and judges the answer itself.
     by_stream: bool,
 }
@@ -42,10 +45,12 @@ const MAX_SEEDS: usize = 4 * SEEDS_PER_ATTEMPT;
 const MAX_DELAY: u32 = 16;
 /// The first attempt at which an answer by datagram is overdue.
 const OVERDUE_ATTEMPT: u32 = 3;
+/// Probe intervals after the last attempt in which a slow seed can still have the join confirmed.
+const CONFIRM_INTERVALS: u32 = 5;
 
 impl<A: Copy + PartialEq> Join<A> {
     pub(crate) fn new() -> Self {
-        Self { pending: None, asked: Vec::new(), by_stream: false }
+        Self { pending: None, asked: Vec::new(), last_attempt: Time::ZERO, by_stream: false }
     }
 
     /// Attempts so far; `None` when no join is under way.
@@ -138,7 +143,8 @@ impl<P: Profile> Engine<P> {
         let jitter = if attempts > 1 { self.cx.rng.unit() / 2.0 } else { 0.0 };
         let delay = (self.cx.config.probe_interval * intervals).mul_f64(1.0 + jitter);
         self.cx.arm(Timer::Join, now, delay, out);
-        self.membership.join.pending = Some(PendingJoin { seeds, attempts });
+        self.membership.join.pending = Some(PendingJoin { seeds, attempts, is_probed: false });
+        self.membership.join.last_attempt = now;
     }
 
     /// Asks each seed once, and expects its answer.
@@ -158,7 +164,7 @@ impl<P: Profile> Engine<P> {
         self.cx.deadlines.disarm(Timer::Join);
         let is_alive = |&seed: &_| self.has_member_at(seed, |state| state == MemberState::Alive);
         if self.membership.join.is_overdue(pending.attempts)
-            && !self.is_isolated()
+            && pending.is_probed
             && pending.seeds.iter().any(is_alive)
         {
             self.sync_soon(now, out);
@@ -188,11 +194,19 @@ impl<P: Profile> Engine<P> {
         self.membership.join.by_stream = true;
     }
 
-    /// Returns true if this node may have sent a request by datagram to `seed`.
-    pub(crate) fn may_join_by_datagram(&self, seed: P::Address) -> bool {
+    /// Notes that another node probes this one, and so lists it as live.
+    pub(crate) fn note_probe_during_join(&mut self) {
+        if let Some(pending) = &mut self.membership.join.pending {
+            pending.is_probed = true;
+        }
+    }
+
+    /// Returns true if this node may just have sent a request by datagram to `seed`.
+    pub(crate) fn may_join_by_datagram(&self, now: Time, seed: P::Address) -> bool {
         let join = &self.membership.join;
+        let is_recent = now < join.last_attempt + self.cx.config.probe_interval * CONFIRM_INTERVALS;
         // A seed can send from another address than the one that was asked.
-        !join.by_stream && (join.pending.is_some() || join.is_asked(seed))
+        !join.by_stream && (join.pending.is_some() || is_recent && join.is_asked(seed))
     }
 
     /// Attempts of the join that is under way; `None` when there is none.
