@@ -52,6 +52,7 @@ impl<P: Profile> Engine<P> {
             && silent_periods >= MIN_SILENT_PERIODS
             && silence > self.suspicion_timeout().max(interval * QUIET_INTERVALS);
         is_silent
+            && self.membership.leave.is_none()
             && (self.cx.table.others() > 0
                 || last_death >= last_message && self.membership.reconnect.has_failed_members())
     }

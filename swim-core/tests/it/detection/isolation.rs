@@ -104,6 +104,14 @@ fn leave_of_last_peer_is_no_isolation() {
 }
 
 #[test]
+fn own_leave_is_no_isolation() {
+    let mut cluster = Cluster::converged(1, 4, Options::lan());
+    cluster.act(0, GossipProtocol::leave);
+    cluster.run(20.0);
+    assert!(!cluster.node(0).is_isolated());
+}
+
+#[test]
 fn standstill_is_no_isolation() {
     let mut cluster = Cluster::converged(1, 4, Options::lan());
     let later = cluster.node(0).next_timeout().unwrap() + Duration::from_secs(60);
