@@ -5,6 +5,8 @@
     tools/scripts/transports.py [--nodes 32] [--kills 9] [--idle 60]
 
 For each transport, N agents start at once. A silent host is an agent that is stopped by SIGSTOP.
+The idle agents are measured after the start, and again in the steady state. With QUIC, that state
+has a connection for each pair, so its row of handshakes must show 0.
 Linux only; needs Python 3.11, iproute2 and nftables.
 """
 import argparse
@@ -18,10 +20,16 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 
 from figures import Node, all_report, isolate, lo_bytes
 
-from lab import Lab, sandbox, seconds_until
+from lab import LOOPBACK, Lab, sandbox, seconds_until
 
 # Pause before the idle time, in seconds: the gossip about the start ends within it.
 SETTLE = 20
+# QUIC pads the first datagrams of a handshake to 1,200 bytes. Idle agents send no others that long.
+HANDSHAKE_COUNTER = """
+add table ip quic
+add chain ip quic input { type filter hook input priority 0; }
+add rule ip quic input udp length > 1200 counter
+"""
 
 
 def flags(lab: Lab, transport: str, name: str) -> list[str]:
@@ -31,6 +39,36 @@ def flags(lab: Lab, transport: str, name: str) -> list[str]:
     if transport == "sealed":
         return ["--keyring-file", "keyring"]
     return lab.quic_flags(name)
+
+
+def handshake_packets() -> int:
+    return int(LOOPBACK.run("nft list table ip quic").partition("packets")[2].split()[0])
+
+
+def connect_all_pairs(nodes: list[Node]) -> None:
+    """Lets each agent get an answer from all others. Probes alone need 8 s for each member."""
+    for node in nodes:
+        if all(node.run("reachability").returncode for _ in range(5)):
+            sys.exit(f"{node.name} does not reach all agents")
+
+
+def measure_idle(nodes: list[Node], seconds: float, phase: str) -> dict[str, str]:
+    """Returns the mean figures of an idle agent."""
+    time.sleep(SETTLE)
+    handshakes = handshake_packets()
+    usage, (octets, packets), start = [node.usage() for node in nodes], lo_bytes(), time.time()
+    time.sleep(seconds)
+    passed, (octets2, packets2) = time.time() - start, lo_bytes()
+    usage2 = [node.usage() for node in nodes]
+    cpu = statistics.mean(b[0] - a[0] for a, b in zip(usage, usage2)) / passed * 1000
+    return {
+        f"{phase}: CPU": f"{cpu:.2f} ms/s",
+        f"{phase}: traffic, with IP and UDP headers":
+            f"{(octets2 - octets) / passed / len(nodes):.0f} B/s in "
+            f"{(packets2 - packets) / passed / len(nodes):.2f} packets/s",
+        f"{phase}: memory that is not shared": f"{statistics.mean(u[2] for u in usage2):.1f} MiB",
+        f"{phase}: long packets of handshakes, all agents": str(handshake_packets() - handshakes),
+    }
 
 
 def measure(lab: Lab, transport: str, args: argparse.Namespace) -> dict[str, str]:
@@ -50,12 +88,10 @@ def measure(lab: Lab, transport: str, args: argparse.Namespace) -> dict[str, str
     if not seconds_until(lambda: all(complete(node) for node in nodes), 300, 1):
         sys.exit(f"{transport}: the agents did not join each other")
     joined = max(complete(node) or 0 for node in nodes) - started
-    time.sleep(SETTLE)
-    usage, (octets, packets), start = [node.usage() for node in nodes], lo_bytes(), time.time()
-    time.sleep(args.idle)
-    passed, (octets2, packets2) = time.time() - start, lo_bytes()
-    usage2 = [node.usage() for node in nodes]
-    cpu = statistics.mean(b[0] - a[0] for a, b in zip(usage, usage2)) / passed * 1000
+    idle = measure_idle(nodes, args.idle, "after the start")
+    if transport == "quic":
+        connect_all_pairs(nodes)
+    idle |= measure_idle(nodes, args.idle, "steady")
     false = sum(kind in ("suspected", "died") for node in nodes for _, kind, _ in node.events())
     detected = []
     for victim in nodes[1:args.kills + 1]:
@@ -66,11 +102,7 @@ def measure(lab: Lab, transport: str, args: argparse.Namespace) -> dict[str, str
         detected.append(max(died) - at if not missing else float("inf"))
     return {
         "start of all until all know all": f"{joined:.1f} s",
-        "idle CPU": f"{cpu:.2f} ms/s",
-        "idle traffic, with IP and UDP headers":
-            f"{(octets2 - octets) / passed / args.nodes:.0f} B/s in "
-            f"{(packets2 - packets) / passed / args.nodes:.2f} packets/s",
-        "memory that is not shared": f"{statistics.mean(u[2] for u in usage2):.1f} MiB",
+        **idle,
         "false suspicions and deaths": str(false),
         "silent host known to all, median": f"{statistics.median(detected):.2f} s",
     }
@@ -86,6 +118,7 @@ def main() -> None:
     parser.add_argument("--idle", type=float, default=60)
     parser.add_argument("--only", choices=["udp", "sealed", "quic"])
     args = parser.parse_args()
+    LOOPBACK.run("nft -f -", HANDSHAKE_COUNTER)
     results = {}
     for transport in [args.only] if args.only else ["udp", "sealed", "quic"]:
         with Lab(args.binary) as lab:
