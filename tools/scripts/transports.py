@@ -2,7 +2,7 @@
 """Compares UDP, UDP with a shared key, and QUIC, for docs/results.md.
 
     cargo build --release
-    tools/scripts/transports.py [--nodes 32] [--kills 9] [--idle 60]
+    tools/scripts/transports.py [--nodes 32] [--kills 9] [--idle 60] [--steady 180]
 
 For each transport, N agents start at once. A silent host is an agent that is stopped by SIGSTOP.
 The idle agents are measured after the start, and again in the steady state. With QUIC, that state
@@ -91,7 +91,7 @@ def measure(lab: Lab, transport: str, args: argparse.Namespace) -> dict[str, str
     idle = measure_idle(nodes, args.idle, "after the start")
     if transport == "quic":
         connect_all_pairs(nodes)
-    idle |= measure_idle(nodes, args.idle, "steady")
+    idle |= measure_idle(nodes, args.steady, "steady")
     false = sum(kind in ("suspected", "died") for node in nodes for _, kind, _ in node.events())
     detected = []
     for victim in nodes[1:args.kills + 1]:
@@ -116,6 +116,8 @@ def main() -> None:
     parser.add_argument("--nodes", type=int, default=32)
     parser.add_argument("--kills", type=int, default=9)
     parser.add_argument("--idle", type=float, default=60)
+    # Agents renew their watches every three minutes, and those that start together do it together.
+    parser.add_argument("--steady", type=float, default=180)
     parser.add_argument("--only", choices=["udp", "sealed", "quic"])
     args = parser.parse_args()
     LOOPBACK.run("nft -f -", HANDSHAKE_COUNTER)
