@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use crate::dns::records;
 use crate::faulty::Losses;
-use crate::support::{SECOND, address, healthy, sized, until};
+use crate::support::{SECOND, address, healthy, is_sweep, sized, until};
 
 /// Members with an instance of `web` each. The first one is asked.
 struct Cluster {
@@ -132,6 +132,9 @@ async fn lossy_host_is_avoided_until_it_recovers() {
 
 #[tokio::test(start_paused = true)]
 async fn most_of_twenty_avoid_lossy_host_within_minute() {
+    if !is_sweep() {
+        return;
+    }
     let cluster = Cluster::new(20).await;
     cluster.losses.set(|[_, high]| all_if(high == 20, 0.6));
     sleep(60 * SECOND).await;

@@ -18,7 +18,7 @@ use swim_transport::{Hooked, MemoryTransport, Network, Transport};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufWriter};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::{Authority, sized};
+use crate::support::{Authority, is_sweep};
 
 pub(crate) fn addr(number: u8) -> SocketAddr {
     ([10, 0, 0, number], 7946).into()
@@ -123,11 +123,12 @@ async fn nodes_over_quic_detect_crashes_and_share_events() {
 /// peer has no certificate.
 #[tokio::test(start_paused = true)]
 async fn start_connects_few_pairs() {
-    // Probes of all members in turn would connect 15.5 or nearly 39.5 pairs for each node.
-    let (count, pairs_per_node) = sized((32, 11), (80, 16));
+    if !is_sweep() {
+        return;
+    }
     let (network, authority) = (Network::new(), Authority::new());
     let (mut nodes, mut transports) = (Vec::new(), Vec::new());
-    for number in 1..=count {
+    for number in 1..=80 {
         let name = format!("n{number}");
         let quic = Arc::new(transport(&network, number, authority.identity(&name), Mode::Require));
         transports.push(Arc::clone(&quic));
@@ -136,9 +137,9 @@ async fn start_connects_few_pairs() {
         nodes.push(node.join([addr(1).to_string()]).spawn().await.expect("a node"));
     }
     sleep(Duration::from_secs(60)).await;
-    assert!(nodes.iter().all(|node| node.members().live_count() == nodes.len()));
+    assert!(nodes.iter().all(|node| node.members().live_count() == 80));
     let pairs = transports.iter().map(|quic| quic.connections()).sum::<usize>() / 2;
-    assert!(pairs < nodes.len() * pairs_per_node, "{pairs} pairs among {count}");
+    assert!(pairs < 80 * 16, "{pairs} of 3,160 pairs");
 }
 
 #[tokio::test(start_paused = true)]

@@ -11,6 +11,7 @@ use swim_core::{GossipAction, GossipProtocol, MemberState, Options};
 use swim_wire::{Codec, Packer, ProtobufCodec};
 
 use crate::common::codec;
+use crate::common::is_sweep;
 
 const MAX_DATAGRAM: usize = 1_232;
 /// The delay of a datagram, and the resolution of timers.
@@ -120,6 +121,9 @@ impl swim_core::Clock for StartTime {
 
 #[test]
 fn three_hundred_cores_converge_under_loss() {
+    if !is_sweep() {
+        return;
+    }
     const WINDOW: Duration = Duration::from_secs(10);
     let mut cluster = Cluster::new(1);
     for _ in 0..300 {

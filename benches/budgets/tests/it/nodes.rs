@@ -12,6 +12,7 @@ use swim_core::GossipMessage;
 use tokio::time::sleep;
 
 use crate::services::kept;
+use crate::support::is_sweep;
 
 const MAX_NODE: i64 = 72 << 10;
 /// In so small a cluster, this includes the stored event of each join, and buffers that still grow.
@@ -44,6 +45,9 @@ fn heap_per_node(size: u32) -> i64 {
 
 #[test]
 fn node_and_members_stay_within_their_heap() {
+    if !is_sweep() {
+        return;
+    }
     let (small, large) = (heap_per_node(10), heap_per_node(50));
     let member = (large - small) / 40;
     let node = small - 10 * member;

@@ -13,6 +13,7 @@ use tokio::runtime::Runtime;
 use tower_service::Service as _;
 
 use crate::services::kept;
+use crate::support::is_sweep;
 
 fn start() -> (Runtime, Node, Catalog) {
     let mut builder = tokio::runtime::Builder::new_current_thread();
@@ -47,6 +48,9 @@ fn registered_service_takes_few_kilobytes() {
 
 #[test]
 fn checks_at_their_limit_take_bounded_memory() {
+    if !is_sweep() {
+        return;
+    }
     let (runtime, _node, catalog) = start();
     let register = |number| runtime.block_on(catalog.register(service(number, 8, 4_096)));
     let mut count = 0;

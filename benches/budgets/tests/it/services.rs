@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 use tokio::time::sleep;
 use tower_service::Service as _;
 
-use crate::support::sized;
+use crate::support::is_sweep;
 
 /// Limit of the memory, as a multiple of the size that counts towards `kv_total_limit`.
 const MAX_FACTOR: f64 = 5.0;
@@ -198,55 +198,52 @@ fn ordinary_services_take_memory_in_proportion() {
 
 #[test]
 fn tiny_services_take_memory_in_proportion() {
-    let kinds: [(_, Value); 3] = [
-        ("shortest by hand", |number| record(&word(number), "").replace("passing", "")),
-        ("tiny, one name", |_| record("a", "")),
-        ("tiny, a name each", |number| record(&word(number), "")),
-    ];
-    for (kind, value) in &kinds[..sized(1, kinds.len())] {
-        check(kind, true, *value);
+    if !is_sweep() {
+        return;
     }
+    check("tiny, one name", true, |_| record("a", ""));
+    check("tiny, a name each", true, |number| record(&word(number), ""));
+    check("shortest by hand", true, |number| record(&word(number), "").replace("passing", ""));
 }
 
 #[test]
 fn tags_and_metadata_take_memory_in_proportion() {
-    let kinds: [(_, Value); 5] = [
-        ("distinct tags", |number| with_tags(64, |at| word(64 * number + at))),
-        ("empty metadata", |_| with_metadata(64)),
-        ("one tag each", |number| with_tags(1, |_| word(number))),
-        ("short tags", |_| with_tags(64, word)),
-        ("long tags", |_| with_tags(64, |at| format!("{at:512}"))),
-    ];
-    for (kind, value) in &kinds[..sized(2, kinds.len())] {
-        check(kind, true, *value);
+    if !is_sweep() {
+        return;
     }
+    check("one tag each", true, |number| with_tags(1, |_| word(number)));
+    check("short tags", true, |_| with_tags(64, word));
+    check("distinct tags", true, |number| with_tags(64, |at| word(64 * number + at)));
+    check("long tags", true, |_| with_tags(64, |at| format!("{at:512}")));
+    check("empty metadata", true, |_| with_metadata(64));
 }
 
 #[test]
 fn invalid_services_take_memory_in_proportion() {
-    let kinds: [(_, Value); 4] = [
-        ("no JSON", |_| "x".repeat(16)),
-        ("too many tags", |_| with_tags(21_000, |_| String::new())),
-        ("a list", |_| r#"["a",1,"",1]"#.to_owned()),
-        ("too much metadata", |_| with_metadata(7_000)),
-    ];
-    for (kind, value) in &kinds[..sized(2, kinds.len())] {
-        check(kind, false, *value);
+    if !is_sweep() {
+        return;
     }
+    check("no JSON", false, |_| "x".repeat(16));
+    check("a list", false, |_| r#"["a",1,"",1]"#.to_owned());
+    check("too many tags", false, |_| with_tags(21_000, |_| String::new()));
+    check("too much metadata", false, |_| with_metadata(7_000));
 }
 
 #[test]
 fn member_with_one_service_takes_little_more() {
-    let members = sized(12, 40);
+    if !is_sweep() {
+        return;
+    }
+    const MEMBERS: u32 = 40;
     let reader = |bytes| {
-        let cluster = Cluster::new(members);
+        let cluster = Cluster::new(MEMBERS);
         cluster.warm_up();
         cluster.write(bytes, |_| record("a", ""));
         let (_, size, arrival) = cluster.add_reader();
         (size as i64, kept(arrival))
     };
     let ((_, without), (size, with)) = (reader(0), reader(1));
-    let [size, bytes] = [size, with - without].map(|all| all / i64::from(members));
+    let [size, bytes] = [size, with - without].map(|all| all / i64::from(MEMBERS));
     println!("a member with one service of {size} bytes: {bytes} bytes");
     assert!(bytes <= MAX_FACTOR as i64 * size + MAX_PER_MEMBER);
 }

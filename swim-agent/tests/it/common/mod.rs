@@ -419,3 +419,8 @@ pub(crate) fn unchanged((agent, monitor): &(Agent, Process)) {
     assert_eq!(agent.members()["n1"]["metadata"], json!({"role": "db"}));
     assert_eq!(agent.states(), "n1:alive");
 }
+
+/// Returns true with `SWIM_SWEEP=1`, as in CI. Slow tests of budgets and large sizes run only then.
+pub(crate) fn is_sweep() -> bool {
+    std::env::var_os("SWIM_SWEEP").is_some_and(|it| it == "1")
+}

@@ -7,7 +7,7 @@ use swim_transport::Network;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::support::cluster;
+use crate::support::{cluster, is_sweep};
 
 /// Counts the user events of an agent until none has come for a while.
 fn count_events(agent: &Node) -> JoinHandle<u64> {
@@ -27,6 +27,9 @@ fn count_events(agent: &Node) -> JoinHandle<u64> {
 
 #[tokio::test(start_paused = true)]
 async fn accepted_events_of_forty_senders_arrive() {
+    if !is_sweep() {
+        return;
+    }
     let agents = cluster(&Network::new(), 40).await;
     let counts: Vec<_> = agents.iter().map(count_events).collect();
     let mut accepted = 0;

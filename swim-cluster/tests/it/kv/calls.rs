@@ -8,7 +8,7 @@ use swim_transport::{Direction, Network};
 use tokio::time::{Instant, sleep};
 
 use crate::support::rerouted::firewalled;
-use crate::support::{alive, builder, cluster, options, over, sized, spawn};
+use crate::support::{alive, builder, cluster, is_sweep, options, over, sized, spawn};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -312,10 +312,13 @@ async fn newcomer_gets_each_byte_once() {
 
 #[tokio::test(start_paused = true)]
 async fn idle_data_costs_few_bytes() {
+    if !is_sweep() {
+        return;
+    }
     let mut costs = Vec::new();
     for has_data in [false, true] {
         let network = Network::new();
-        let nodes = cluster(&network, sized(6, 20)).await;
+        let nodes = cluster(&network, 20).await;
         for node in nodes.iter().filter(|_| has_data) {
             fill(node, 10, 100).await.unwrap();
         }

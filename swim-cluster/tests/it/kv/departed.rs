@@ -10,7 +10,7 @@ use swim_kv::Replicator;
 use swim_transport::{Direction, Faulty, Network, Protocol};
 use tokio::time::sleep;
 
-use crate::support::{addr, builder, over, sized, state, sweep};
+use crate::support::{addr, builder, is_sweep, over, sized, state, sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// Far longer than the time for which all members compare the keys of a departed one.
@@ -64,23 +64,21 @@ async fn traffic(network: &Network, writer: &Node) -> [u64; 2] {
 
 #[tokio::test(start_paused = true)]
 async fn traffic_is_normal_soon_after_a_deployment() {
-    let (size, replaced) = sized((8, 6), (20, 16));
+    if !is_sweep() {
+        return;
+    }
     let network = Network::new();
-    let mut nodes = cluster(&network, size).await;
-    for number in size + 1..=size + replaced {
+    let mut nodes = cluster(&network, 20).await;
+    for number in 21..=36 {
         nodes.push(start(&network, number).await);
-        nodes.remove(usize::from(size - replaced)).leave().await.unwrap();
+        nodes.remove(4).leave().await.unwrap();
         sleep(2 * SECOND).await;
     }
     sleep(40 * SECOND).await;
     let after_deployment = traffic(&network, &nodes[1]).await;
-    assert_eq!(
-        nodes[0].kv().all().iter().count(),
-        usize::from(size + replaced),
-        "the keys stay readable"
-    );
+    assert_eq!(nodes[0].kv().all().iter().count(), 36, "the keys stay readable");
     sleep(300 * SECOND).await;
-    assert_eq!(nodes[0].kv().all().iter().count(), usize::from(size));
+    assert_eq!(nodes[0].kv().all().iter().count(), 20);
     let normal = traffic(&network, &nodes[1]).await;
     for (at, phase) in ["idle", "with writes"].into_iter().enumerate() {
         let (bytes, normal) = (after_deployment[at], normal[at]);

@@ -6,7 +6,7 @@ use swim_cluster::{Node, Options};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
 
-use crate::support::{addr, builder, sized};
+use crate::support::{addr, builder, is_sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 const OLD: u8 = 3;
@@ -48,8 +48,9 @@ async fn mass_join(count: u8, has_kv: bool) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn keys_add_few_streams_to_mass_join() {
-    // Among up to 16 peers, a new member may ask each.
-    let count = sized(30, 100);
-    let (without, with) = (mass_join(count, false).await, mass_join(count, true).await);
+    if !is_sweep() {
+        return;
+    }
+    let (without, with) = (mass_join(100, false).await, mass_join(100, true).await);
     assert!(with <= without + 5, "{with} streams in place of {without}");
 }

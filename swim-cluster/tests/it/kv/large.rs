@@ -9,7 +9,7 @@ use swim_node::Extension as _;
 use swim_transport::Network;
 use tokio::time::{sleep, timeout};
 
-use crate::support::{Raw, addr, builder, crowd, options, sized};
+use crate::support::{Raw, addr, builder, crowd, is_sweep, options, sized};
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// A frame lists the heads of 2,048 members.
@@ -61,6 +61,9 @@ async fn new_member_fetches_more_heads_than_one_frame() {
 
 #[tokio::test(start_paused = true)]
 async fn repair_and_pages_survive_large_gaps() {
+    if !is_sweep() {
+        return;
+    }
     let network = Network::new();
     let (first, members) = spawn_with_crowd(&network, 5_000).await;
     let second = spawn(&network, 2).await;
@@ -84,8 +87,11 @@ async fn repair_and_pages_survive_large_gaps() {
 
 #[tokio::test(start_paused = true)]
 async fn new_members_do_not_end_each_others_pages() {
+    if !is_sweep() {
+        return;
+    }
     let network = Network::new();
-    let (first, members) = spawn_with_crowd(&network, sized(TWO_PAGES, 5_000)).await;
+    let (first, members) = spawn_with_crowd(&network, 5_000).await;
     let second = spawn(&network, 2).await;
     second.kv().synced().await.unwrap();
     first.kv().synced().await.unwrap();

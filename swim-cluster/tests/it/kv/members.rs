@@ -7,7 +7,7 @@ use swim_cluster::{MemberState, Node, Options};
 use swim_transport::{Direction, Faulty, Network, Protocol};
 use tokio::time::{sleep, timeout};
 
-use crate::support::{addr, builder, cluster, options, over, spawn, state};
+use crate::support::{addr, builder, cluster, is_sweep, options, over, spawn, state};
 
 /// Returns the items until none has come for half a minute.
 async fn read(watch: &mut MemberWatch) -> Vec<String> {
@@ -75,6 +75,9 @@ async fn slow_reader_gets_the_final_state() {
 
 #[tokio::test(start_paused = true)]
 async fn many_unread_changes_are_no_restart() {
+    if !is_sweep() {
+        return;
+    }
     let network = Network::new();
     let (reader, writer) = (spawn(&network, 1).await, start(&network, 2, 1, "a").await);
     let mut watch = reader.kv().watch_members("");

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::support::{addr, alive, buffered, builder, hosts, options};
+use crate::support::{addr, alive, buffered, builder, hosts, is_sweep, options};
 use swim_cluster::state::{self, Standing};
 use swim_cluster::{Node, SaveError, SpawnError};
 use swim_core::Options;
@@ -127,6 +127,9 @@ async fn start_saved(network: &Network, place: &Path, number: u8, seeds: Option<
 
 #[tokio::test(start_paused = true)]
 async fn large_cluster_reforms_after_a_full_outage() {
+    if !is_sweep() {
+        return;
+    }
     const COUNT: u8 = 30;
     let (network, place) = (Network::new(), unused_dir("outage"));
     let mut agents = Vec::new();

@@ -167,3 +167,8 @@ pub(crate) fn config() -> ProptestConfig {
     let beside = FileFailurePersistence::WithSource("regressions");
     ProptestConfig { failure_persistence: Some(Box::new(beside)), ..ProptestConfig::default() }
 }
+
+/// Returns true with `SWIM_SWEEP=1`, as in CI. Slow tests of budgets and large sizes run only then.
+pub(crate) fn is_sweep() -> bool {
+    std::env::var_os("SWIM_SWEEP").is_some_and(|it| it == "1")
+}
