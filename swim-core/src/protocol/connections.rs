@@ -130,7 +130,7 @@ mod tests {
                         actions.extend(node.handle_message(shared, ack));
                     }
                     GossipAction::Event(it) if it.reason == Reason::Crashed => {
-                        crashed.push(it.member)
+                        crashed.push(it.member);
                     }
                     _ => {}
                 }
