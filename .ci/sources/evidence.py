@@ -64,7 +64,7 @@ def tested_targets(root: Path, command: str) -> Iterator[Json]:
 
 
 def rust_tests(file: Path, folder: Path, *, with_ignored: bool) -> Iterator[str]:
-    """Yields the tests of a module, and the path of a file that has some, with any of its folders."""
+    """Yields the tests of a module, and the ends of its path that have a folder."""
     text = file.read_text("utf-8")
     for attributes, name in FUNCTION.findall(text):
         is_test = re.search(r"(?m)^ *#\[(tokio::)?test\b", attributes)
