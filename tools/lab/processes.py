@@ -29,6 +29,8 @@ class Usage:
     threads: int
     descriptors: int
     resident_kib: int
+    # Shows leaks. The rest is mostly program code, which the kernel maps and unmaps at any time.
+    anonymous_kib: int
     cpu_seconds: float
 
 
@@ -99,9 +101,12 @@ class Process:
         """Needs Linux."""
         # The fields after the name, which may contain spaces: see proc_pid_stat(5).
         stat = Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()
+        pages = Path(f"/proc/{self.pid}/statm").read_text().split()
+        resident, shared = (int(it) * os.sysconf("SC_PAGE_SIZE") // 1024 for it in pages[1:3])
         return Usage(
             threads=int(stat[17]),
             descriptors=len(os.listdir(f"/proc/{self.pid}/fd")),
-            resident_kib=int(stat[21]) * os.sysconf("SC_PAGE_SIZE") // 1024,
+            resident_kib=resident,
+            anonymous_kib=resident - shared,
             cpu_seconds=(int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK"),
         )

@@ -54,9 +54,8 @@ class Node(Agent):
     def usage(self):
         """Returns the CPU seconds so far, and the resident and anonymous MiB."""
         proc, usage = Path(f"/proc/{self.process.pid}"), self.process.usage()
-        anonymous = int((proc / "status").read_text().partition("RssAnon:")[2].split()[0])
         cpu = int((proc / "schedstat").read_text().split()[0]) / 1e9
-        return cpu or usage.cpu_seconds, usage.resident_kib / 1024, anonymous / 1024
+        return cpu or usage.cpu_seconds, usage.resident_kib / 1024, usage.anonymous_kib / 1024
 
 
 def times_of(nodes, kind, member, after):

@@ -157,10 +157,10 @@ class Host(lab.Agent):
             return next((line.strip() for line in reversed(log.readlines()) if re.search(pattern, line)), None)
 
     def usage(self):
-        """Returns tasks, threads, descriptors and resident KiB."""
+        """Returns tasks, threads, descriptors and anonymous KiB."""
         usage = self.process.usage()
         tasks = int(re.search(r"^swim_tasks (\d+)", self.text("/metrics"), re.MULTILINE).group(1))
-        return tasks, usage.threads, usage.descriptors, usage.resident_kib
+        return tasks, usage.threads, usage.descriptors, usage.anonymous_kib
 
 
 def faketime_library():

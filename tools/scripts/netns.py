@@ -10,8 +10,8 @@ dead.
 
 A case fails if the agents do not agree within two minutes, or after a panic or a forbidden
 suspicion. It also fails if an agent keeps more than 8 tasks, 2 threads, 8 file descriptors or 4 MiB
-above what it had before. On an overloaded machine, which `swim_late_wakeups_total` shows, false
-deaths are reported but fail no case.
+of anonymous memory above what it had before. On an overloaded machine, which
+`swim_late_wakeups_total` shows, false deaths are reported but fail no case.
 
 The script prints one table, and fails if a case fails. `faults.py` has the cases. Needs Linux,
 iproute2, nftables, libfaketime, Python 3.11 without packages, and either root or user namespaces.
