@@ -44,13 +44,13 @@ impl MemberVersions {
 
 /// Returns the number of an ID, or the hash of any other name in lower case.
 fn key_of(name: &str) -> u128 {
+    parse_id(name).unwrap_or_else(|| fnv1a(&name.to_ascii_lowercase()))
+}
+
+pub(crate) fn parse_id(text: &str) -> Option<u128> {
     const ID_BYTES: usize = 36;
-    if name.len() == ID_BYTES
-        && let Ok(id) = u128::from_str_radix(&name.replace('-', ""), 16)
-    {
-        return id;
-    }
-    fnv1a(&name.to_ascii_lowercase())
+    let digits = (text.len() == ID_BYTES).then(|| text.replace('-', ""))?;
+    u128::from_str_radix(&digits, 16).ok()
 }
 
 pub(crate) fn fnv1a(text: &str) -> u128 {

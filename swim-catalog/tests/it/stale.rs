@@ -50,6 +50,7 @@ async fn only_answers_about_the_member_are_stale() {
     assert!(is_stale && new != index && is_stale_in_dns(asked, "db"));
     assert!(ask_consul(asked, "node/n4").await.0 && is_stale_in_dns(asked, "unknown"));
     assert!(ask_consul(asked, "node/n4").await.1 > index_of_node);
+    assert!(ask_consul(asked, "node/0880952f-07ab-1be9-5aa0-733055a98647").await.0, "n4 by its ID");
     assert_eq!(asked.stale_members(Some("db")), ["n4"]);
 
     assert!(asked.stale_members(Some("web")).is_empty() && !asked.summary().stale);
