@@ -12,7 +12,7 @@ pub(crate) struct NetworkChanges {
 
 impl NetworkChanges {
     /// Waits until the network may have changed since the last return. Without reports, that is at
-    /// once. Cancel safe.
+    /// once. Cancel safe. Needs a runtime with I/O.
     pub(crate) async fn next(&mut self) {
         #[cfg(target_os = "linux")]
         self.subscription.next().await;
@@ -30,8 +30,6 @@ mod netlink {
     use swim_transport::internal::is_shortage;
     use tokio::io::Interest;
     use tokio::io::unix::AsyncFd;
-
-    use crate::panics::catch;
 
     /// `RTMGRP_LINK`, and `RTMGRP_*_IFADDR` and `RTMGRP_*_ROUTE` of IPv4 and IPv6.
     const GROUPS: u32 = 0x1 | 0x10 | 0x40 | 0x100 | 0x400;
@@ -69,9 +67,7 @@ mod netlink {
         // A router can change thousands of routes a second. A full buffer wakes nobody.
         sockopt::set_socket_recv_buffer_size(&socket, 1)?;
         bind(&socket, &SocketAddrNetlink::new(0, GROUPS))?;
-        // Tokio panics in a runtime without I/O, which is enough for some custom transports.
-        catch(|| AsyncFd::with_interest(socket, Interest::READABLE))
-            .unwrap_or(Err(io::ErrorKind::Unsupported.into()))
+        AsyncFd::with_interest(socket, Interest::READABLE)
     }
 
     /// Waits for a report, and empties the socket.
@@ -92,12 +88,15 @@ mod netlink {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use std::net::SocketAddr;
     use std::process::Command;
     use std::time::Duration;
 
+    use swim_transport::Network;
     use tokio::time::timeout;
 
     use super::*;
+    use crate::Node;
 
     /// Returns true in a network namespace. Elsewhere, runs the calling test again in a new one.
     fn enter_own_network() -> bool {
@@ -138,14 +137,27 @@ mod tests {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn wait_ends_at_once_without_reports() {
+        let mut changes = NetworkChanges { subscription: netlink::Subscription::Failed };
+        timeout(Duration::from_millis(1), changes.next()).await.unwrap();
+    }
+
     #[test]
-    fn wait_ends_at_once_without_reports() {
+    fn own_transport_needs_no_io_of_the_runtime() {
+        if !enter_own_network() {
+            return;
+        }
+        let script = "ip link set lo up && ip address add 10.0.0.1/32 dev lo";
+        assert!(Command::new("sh").args(["-c", script]).status().unwrap().success());
+        // As with `panic = "abort"`, a caught panic ends the process too.
+        std::panic::set_hook(Box::new(|_| std::process::exit(1)));
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         runtime.enable_time().start_paused(true).build().unwrap().block_on(async {
-            let mut changes = NetworkChanges::default();
-            for _ in 0..3 {
-                timeout(Duration::from_millis(1), changes.next()).await.unwrap();
-            }
+            let bind = |address| async move { Ok(Network::new().bind(address).unwrap()) };
+            let builder = Node::builder().name("a").bind(SocketAddr::from(([10, 0, 0, 1], 7946)));
+            let node = builder.bind_host_transport(bind).spawn().await.unwrap();
+            assert!(timeout(Duration::from_secs(20), node.stopped()).await.is_err());
         });
     }
 }

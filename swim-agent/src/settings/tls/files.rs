@@ -147,7 +147,7 @@ impl Tls {
             let (certificates, tls) = (certificates.clone(), tls.clone());
             async move { certificates.bind(address, tls).await }
         };
-        builder.bind_host_transport(bind).spawn().await
+        builder.bind_host_transport(bind).runtime_has_io().spawn().await
     }
 
     /// Returns the error for a member whose name the certificate does not prove.
