@@ -119,9 +119,9 @@ class World:
     def resource_use(self):
         """Describes the dropped packets, and the maximum use of each resource by any agent."""
         lost = sum(host.lost for host in self.hosts)
-        tasks, threads, files, resident = (max(column) for column in zip(*(host.usage() for host in self.hosts)))
+        tasks, threads, files, memory = (max(column) for column in zip(*(host.usage() for host in self.hosts)))
         lost = f"{lost:,} packets dropped; " if lost else ""
-        return f"{lost}{tasks} tasks, {threads} threads, {files} descriptors, {resident / 1024:.1f} MiB"
+        return f"{lost}{tasks} tasks, {threads} threads, {files} descriptors, {memory / 1024:.1f} MiB"
 
 
 def run_case(world, case):
