@@ -67,7 +67,8 @@ def verdicts() -> Entries:
         ("| both directions are blocked |", "two groups and a bridge"),
         ("| one direction is blocked |", "the same, one way"),
     ]:
-        yield Passage(after, [*by_size(reports, disturbance).values()])
+        share = runs[300].cell("runs with such a report", disturbance=disturbance)
+        yield Passage(after, [*by_size(reports, disturbance).values(), share])
 
     runs = {n: sim(f"suspect --nodes {n}", is_slow=n > 200) for n in (4, 14, 100, 200, 1000)}
     runs[10000] = sim("suspect --nodes 10000 --seeds 1", is_slow=True)
