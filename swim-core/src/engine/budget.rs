@@ -13,9 +13,6 @@ const CHECKS: u32 = 64;
 const SEARCHES: u32 = 8;
 /// Maximum number of streams in a period that this node opens as a relay.
 const RELAY_STREAMS: u32 = 32;
-/// Maximum number of streams in a period that this node opens as a monitor. Each stays open for
-/// seconds, and the probes of healthy members need streams too.
-const MONITOR_STREAMS: u32 = 4;
 
 /// The unused limits of this protocol period.
 #[derive(Debug, Clone)]
@@ -26,7 +23,6 @@ pub(crate) struct Budget {
     checks: u32,
     searches: u32,
     relay_streams: u32,
-    monitor_streams: u32,
 }
 
 impl Budget {
@@ -39,7 +35,6 @@ impl Budget {
             checks: CHECKS,
             searches: SEARCHES,
             relay_streams: RELAY_STREAMS,
-            monitor_streams: MONITOR_STREAMS,
         }
     }
 
@@ -70,10 +65,6 @@ impl Budget {
         take(&mut self.relay_streams)
     }
 
-    pub(crate) fn take_monitor_stream(&mut self) -> bool {
-        take(&mut self.monitor_streams)
-    }
-
     #[cfg(feature = "model")]
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
         let mut used =
@@ -84,7 +75,6 @@ impl Budget {
         used("checks per period", self.checks, CHECKS);
         used("searches per period", self.searches, SEARCHES);
         used("relay streams per period", self.relay_streams, RELAY_STREAMS);
-        used("monitor streams per period", self.monitor_streams, MONITOR_STREAMS);
     }
 }
 

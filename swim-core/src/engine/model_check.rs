@@ -58,6 +58,7 @@ impl<P: Profile> Engine<P> {
         if self.cx.checks_verdicts() {
             detection.contacts.fingerprint(now).hash(to);
             detection.recent_pings.fingerprint(now).hash(to);
+            detection.monitor_streams.fingerprint(now).hash(to);
         }
         hash_text(&(&detection.crashes, &detection.suspicions.crashed), to);
         detection.path_health.fingerprint(now).hash(to);
@@ -179,6 +180,7 @@ impl<P: Profile> Engine<P> {
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
         visit("broadcast queue", self.dissemination.queue.len(), self.cx.config.queue_size);
         self.cx.budget.visit_tables(visit);
+        self.detection.monitor_streams.visit_tables(visit);
         self.detection.contacts.visit_tables(visit);
         self.detection.relays.visit_tables(visit);
         self.membership.join.visit_tables(visit);

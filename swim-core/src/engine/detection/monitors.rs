@@ -7,6 +7,8 @@
 //!
 //! The last ping is not rationed: each member sends its own, because its verdict rests on that.
 
+use std::time::Duration;
+
 use super::Prober;
 use super::probe_state::{PINGS, SEQS};
 use super::suspicion::{Phase, Role};
@@ -20,6 +22,41 @@ const WHOLE_PROBE: usize = 2 * PINGS;
 /// The packets of one stream to a silent host, and the probe intervals in which TCP repeats its
 /// opening.
 const STREAM: usize = 5;
+/// Maximum number of streams in a probe interval that this node opens as a monitor. Each stays open
+/// for seconds, and the probes of healthy members need streams too.
+const MAX_STREAMS: usize = 4;
+
+/// The streams that this node has opened as a monitor in the current probe interval.
+///
+/// They are not counted by protocol periods. An outage makes a period up to nine times as long, but
+/// not the tolerated pause. The node would then miss the gap before a second outage.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct MonitorStreams {
+    opened: usize,
+    until: Time,
+}
+
+impl MonitorStreams {
+    fn take(&mut self, now: Time, probe_interval: Duration) -> bool {
+        if now >= self.until {
+            *self = Self { opened: 0, until: now + probe_interval };
+        }
+        let is_free = self.opened < MAX_STREAMS;
+        self.opened += usize::from(is_free);
+        is_free
+    }
+
+    /// The state as a model checker compares it, with the time left in place of its end.
+    #[cfg(feature = "model")]
+    pub(crate) fn fingerprint(&self, now: Time) -> impl std::hash::Hash + use<> {
+        (now < self.until).then(|| (self.opened, self.until.since(now)))
+    }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("monitor streams per interval", self.opened, MAX_STREAMS);
+    }
+}
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Returns true in a cluster so small that a suspect can get a whole probe from each member.
@@ -105,8 +142,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let needs_stream = self.only_streams_reach(member);
         let is_stream_due = (wants_stream || needs_stream) && self.cx.tries_streams();
         let has_stream = is_stream_due
-            && (self.detection.suspicions.is_expired(member)
-                || self.cx.budget.take_monitor_stream());
+            && (self.detection.suspicions.is_expired(member) || self.take_monitor_stream(now));
         if has_stream {
             if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
                 suspicion.last_stream = Some(now);
@@ -121,6 +157,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if has_stream || !needs_stream {
             self.detection.recent_pings.record_ping(now, member, now);
         }
+    }
+
+    /// Takes a stream for the ping of a silent member. Returns false when none is left.
+    pub(super) fn take_monitor_stream(&mut self, now: Time) -> bool {
+        self.detection.monitor_streams.take(now, self.cx.config.probe_interval)
     }
 
     /// Returns true if this node has just pinged a member in vain, although it reaches others.

@@ -267,11 +267,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         // A ping that may start the pause must have tried both paths.
         let may_start_pause = self.cx.counts_from_first_ping()
             && self.cx.table.state(target) == Some(MemberState::Alive);
-        if may_start_pause
-            && !refused
-            && self.cx.tries_streams()
-            && self.cx.budget.take_monitor_stream()
-        {
+        if may_start_pause && !refused && self.cx.tries_streams() && self.take_monitor_stream(now) {
             let seq = self.detection.probes.next_seqs() + SEQS - 1;
             self.cx.send_by_stream(Dest::Member(target), Message::Ping { seq }, self.out);
         }

@@ -119,6 +119,31 @@ fn monitor_of_many_suspects_opens_few_streams() {
 }
 
 #[test]
+fn long_period_takes_no_streams_from_monitors() {
+    let mut lone = Lone::settled(40, Options::lan());
+    (1..=40).for_each(|member| lone.silence(member));
+    lone.run_until(|lone| lone.protocol.local_health() == 8);
+    let alive = (1..=40).filter(|&it| lone.state(it) == Some(MemberState::Alive));
+    let alive = Vec::from_iter(alive);
+    // Waits for the start of a period, which now lasts 9 s.
+    lone.clear_log();
+    lone.run_until(|lone| alive.iter().any(|&it| !lone.pings_of(it).is_empty()));
+
+    let suspects = Vec::from_iter(alive.into_iter().filter(|&it| lone.pings_of(it).is_empty()));
+    for &suspect in &suspects[..20] {
+        accusation(suspect, &[]).into_iter().for_each(|it| lone.receive(1, it));
+    }
+    for second in 1..=4 {
+        lone.clear_log();
+        lone.run(if second == 1 { 0.5 } else { 1.0 });
+        let pings = lone.streamed.iter().filter(|(_, to, message)| {
+            suspects[..20].contains(to) && matches!(message, GossipMessage::Ping { .. })
+        });
+        assert_eq!(pings.count(), 4, "second {second}");
+    }
+}
+
+#[test]
 fn refutation_is_repeated_128_times_a_period() {
     let mut lone = Lone::settled(4, Options::lan());
     lone.gossip(1, vec![claim(0, MemberState::Suspect)]);
