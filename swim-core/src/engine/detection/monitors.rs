@@ -22,14 +22,14 @@ const WHOLE_PROBE: usize = 2 * PINGS;
 /// The packets of one stream to a silent host, and the probe intervals in which TCP repeats its
 /// opening.
 const STREAM: usize = 5;
-/// Maximum number of streams in a probe interval that this node opens as a monitor. Each stays open
-/// for seconds, and the probes of healthy members need streams too.
+/// Maximum number of optional streams to silent members in a probe interval. Each stays open for
+/// seconds, and the probes of healthy members need streams too.
 const MAX_STREAMS: usize = 4;
 
-/// The streams that this node has opened as a monitor in the current probe interval.
+/// The optional streams that this node has opened in this probe interval, as a monitor or a relay.
 ///
-/// They are not counted by protocol periods. An outage makes a period up to nine times as long, but
-/// not the tolerated pause. The node would then miss the gap before a second outage.
+/// The limit is renewed by time, because poor local health makes a protocol period up to nine times
+/// as long. A monitor without streams can miss the gap between two outages.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct MonitorStreams {
     opened: usize,
@@ -141,8 +141,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let needs_stream = self.only_streams_reach(member);
         let is_stream_due = (wants_stream || needs_stream) && self.cx.tries_streams();
-        let has_stream = is_stream_due
-            && (self.detection.suspicions.is_expired(member) || self.take_monitor_stream(now));
+        // The verdict rests on the last ping, and on each ping of a member without datagrams. In a
+        // large cluster, the latter would take the streams that the last pings need.
+        let is_required = self.detection.suspicions.is_expired(member)
+            || needs_stream && self.share_of_packets(now, member) > 1;
+        let has_stream = is_stream_due && (is_required || self.take_monitor_stream(now));
         if has_stream {
             if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
                 suspicion.last_stream = Some(now);
@@ -159,7 +162,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Takes a stream for the ping of a silent member. Returns false when none is left.
+    /// Takes an optional stream for the ping of a silent member. Returns false when none is left.
     pub(super) fn take_monitor_stream(&mut self, now: Time) -> bool {
         self.detection.monitor_streams.take(now, self.cx.config.probe_interval)
     }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use crate::support::id;
-use crate::support::lone::{Lone, alive, claim};
+use crate::support::lone::{Lone, accusation, alive, claim};
 use swim_core::{Digest, GossipMessage, Mechanisms, Member, MemberState, MemberUpdate, Options};
 
 /// Creates a node whose members answer only pings by stream, and runs it for ten periods.
@@ -65,6 +65,21 @@ fn view_comparison_by_stream_ends_after_four_periods() {
         let mut lone = by_streams(20, Mechanisms::all());
         let member = pinged_once_in(&mut lone, seconds);
         assert_eq!(goes_on_by_stream(&mut lone, member), goes_on, "after {seconds} s");
+    }
+}
+
+#[test]
+fn each_suspect_gets_a_stream_each_second() {
+    let mut lone = by_streams(30, Mechanisms::all());
+    for suspect in 11..=20 {
+        lone.silence(suspect);
+        accusation(suspect, &[1, 2, 3, 4]).into_iter().for_each(|it| lone.receive(1, it));
+    }
+    for second in 0..4 {
+        lone.clear_log();
+        lone.run(1.0);
+        let pinged = BTreeSet::from_iter(pings(&lone).into_iter().map(|(to, _)| to));
+        assert_eq!(pinged.range(11..=20).count(), 10, "second {second}");
     }
 }
 
