@@ -22,11 +22,11 @@ const WHOLE_PROBE: usize = 2 * PINGS;
 /// The packets of one stream to a silent host, and the probe intervals in which TCP repeats its
 /// opening.
 const STREAM: usize = 5;
-/// Maximum number of optional streams to silent members in a probe interval. Each stays open for
-/// seconds, and the probes of healthy members need streams too.
+/// Maximum number of streams to silent members in a probe interval. Each stays open for seconds,
+/// and the probes of healthy members need streams too.
 const MAX_STREAMS: usize = 4;
 
-/// The optional streams that this node has opened in this probe interval, as a monitor or a relay.
+/// The limited streams that this node has opened in this probe interval, as a monitor or a relay.
 ///
 /// The limit is renewed by time, because poor local health makes a protocol period up to nine times
 /// as long. A monitor without streams can miss the gap between two outages.
@@ -141,11 +141,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let needs_stream = self.only_streams_reach(member);
         let is_stream_due = (wants_stream || needs_stream) && self.cx.tries_streams();
-        // The verdict rests on the last ping, and on each ping of a member without datagrams. In a
-        // large cluster, the latter would take the streams that the last pings need.
-        let is_required = self.detection.suspicions.is_expired(member)
-            || needs_stream && self.share_of_packets(now, member) > 1;
-        let has_stream = is_stream_due && (is_required || self.take_monitor_stream(now));
+        let has_stream = is_stream_due
+            && (!self.is_stream_limited(now, member) || self.take_monitor_stream(now));
         if has_stream {
             if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
                 suspicion.last_stream = Some(now);
@@ -162,7 +159,21 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Takes an optional stream for the ping of a silent member. Returns false when none is left.
+    /// Returns true if a stream to a suspect counts towards [`MAX_STREAMS`].
+    ///
+    /// The last ping never counts, because the verdict rests on it. Two more kinds are exempt: a
+    /// member without datagrams gets no other ping, and a refused stream does not stay open. In a
+    /// large cluster both count, or they would take the streams that the last pings need.
+    fn is_stream_limited(&self, now: Time, member: MemberIdx) -> bool {
+        if self.detection.suspicions.is_expired(member) {
+            return false;
+        }
+        let is_exempt =
+            self.only_streams_reach(member) || self.detection.crashes.has_refused(member);
+        !is_exempt || self.share_of_packets(now, member) <= 1
+    }
+
+    /// Takes a limited stream for the ping of a silent member. Returns false when none is left.
     pub(super) fn take_monitor_stream(&mut self, now: Time) -> bool {
         self.detection.monitor_streams.take(now, self.cx.config.probe_interval)
     }

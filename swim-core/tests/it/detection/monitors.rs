@@ -1,6 +1,6 @@
 //! The pings of a suspect in larger clusters, and the inquiry that precedes its verdict.
 
-use swim_core::{GossipMessage, MemberState, MemberUpdate, Options, Seq};
+use swim_core::{Connection, GossipMessage, MemberState, MemberUpdate, Options, Seq};
 
 use crate::support::id;
 use crate::support::lone::{Lone, accusation, alive, claim};
@@ -116,6 +116,23 @@ fn monitor_of_many_suspects_opens_few_streams() {
     assert!((5..30).all(|suspect| !lone.pings_of(suspect).is_empty()));
     let pings = lone.streamed.iter().filter(|it| matches!(it.2, GossipMessage::Ping { .. }));
     assert_eq!(pings.count(), 4);
+}
+
+#[test]
+fn refusing_suspects_take_no_streams_from_others() {
+    let mut lone = following(25, 5);
+    lone.connection(1, Connection::Accepted);
+    for suspect in 6..15 {
+        lone.silence(suspect);
+        accusation(suspect, &[1, 2, 3, 4]).into_iter().for_each(|it| lone.receive(1, it));
+        lone.connection(suspect, Connection::Refused);
+    }
+    for second in 0..4 {
+        lone.clear_log();
+        lone.run(1.0);
+        let has_stream = |suspect| lone.streamed.iter().any(|(_, to, _)| *to == suspect);
+        assert!((6..15).all(has_stream), "second {second}");
+    }
 }
 
 #[test]
