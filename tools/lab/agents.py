@@ -26,9 +26,9 @@ class Agent:
     folder: Path
     host: Host
     flags: list[str]
-    # For --bind, or None to let the agent choose. A start replaces port 0 by the chosen port.
+    # For --bind, or None to let the agent choose.
     bind: str | None
-    # For --http-addr. A start replaces port 0 here too.
+    # For --http-addr.
     http: str
     # The program for commands, if it is not the agent's own.
     client: Path | None = None
@@ -75,7 +75,7 @@ class Agent:
         return self
 
     def wait_for(self, line: str, limit: float = LIMIT) -> None:
-        """Waits until the agent has printed `up` or `ready`, and reads its addresses."""
+        """Waits until the agent has printed `up` or `ready`, and reads its banner."""
 
         def banner() -> str | None:
             has_ended = not self.is_running()
@@ -89,10 +89,6 @@ class Agent:
 
         output = wait(f"{self.name} is {line}", banner, limit)
         self.banner = dict(re.findall(r"^(\w+): (\S+)", output, re.MULTILINE))
-        if self.bind and self.bind.endswith(":0"):
-            self.bind = self.banner["bind"]
-        if self.http.endswith(":0"):
-            self.http = self.banner["http"]
 
     def is_running(self) -> bool:
         return self._process is not None and self._process.is_running()

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from lab.agents import Agent
 from lab.hosts import LOOPBACK, Host
+from lab.ports import free_port
 from lab.processes import Command, Process, environment
 
 
@@ -45,7 +46,7 @@ class Lab:
         """
         bind, http = f"{host.ip}:7946", "127.0.0.1:7373"
         if host.namespace is None:
-            bind = http = f"{host.ip}:0"
+            bind, http = f"{host.ip}:{free_port()}", f"{host.ip}:{free_port()}"
         self.agents.append(Agent(self.program, name, self.folder, host, list(flags), bind, http))
         return self.agents[-1]
 

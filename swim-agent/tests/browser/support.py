@@ -16,6 +16,7 @@ from selenium.webdriver.common.by import By
 
 import lab
 from lab import wait as until
+from lab.ports import free_port
 
 SWIM = os.environ["SWIM"]
 WEB = Path(__file__).resolve().parents[3] / "swim-admin" / "web"
@@ -133,8 +134,8 @@ class PageTest(unittest.TestCase):
                 self.fail(f"in the console: {line}")
 
     def agent(self, name, *args):
-        flags, free = ["--profile", "local", *args], "127.0.0.1:0"
-        self.agents.append(Agent(self.lab.program, name, self.lab.folder, lab.LOOPBACK, flags, free, free))
+        flags, free = ["--profile", "local", *args], [f"127.0.0.1:{free_port()}" for _ in range(2)]
+        self.agents.append(Agent(self.lab.program, name, self.lab.folder, lab.LOOPBACK, flags, *free))
         return self.agents[-1].start(until="ready")
 
     def cluster(self, *names):

@@ -2,8 +2,9 @@
 #![cfg(target_os = "linux")]
 
 use std::fs;
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use serde_json::{Value, json};
 use swim_catalog::{Catalog, Check, Service, Status};
@@ -14,7 +15,10 @@ use crate::support::{SECOND, node, until};
 
 /// Returns a data directory in which the check of `web` passes, and the server for that check.
 async fn passing(name: &str, edit: fn(&mut Check)) -> (PathBuf, TcpListener) {
-    let (directory, server) = (directory(name), TcpListener::bind("127.0.0.1:0").unwrap());
+    // Each server has its own host, so no other one answers at its address after it has closed.
+    static HOSTS: AtomicU8 = AtomicU8::new(1);
+    let host = Ipv4Addr::new(127, 41, 0, HOSTS.fetch_add(1, Ordering::Relaxed));
+    let (directory, server) = (directory(name), TcpListener::bind((host, 0)).unwrap());
     let mut web = Service::new("web", 1);
     web.checks.push(Check::tcp(server.local_addr().unwrap().to_string()));
     web.checks[0].interval = Some(3_600 * SECOND);

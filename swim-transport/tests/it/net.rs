@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -22,10 +23,17 @@ fn bind(text: &str) -> NetTransport {
     NetTransport::bind(addr(text)).expect("the loopback interface has a free port")
 }
 
-/// Returns a port that is free for both protocols. A port that is free for UDP only may belong to a
-/// TCP connection that lingers.
+/// Returns a port that is free for both protocols, and that no other test gets. It lies below the
+/// ports that systems assign on their own.
 fn free_port() -> SocketAddr {
-    bind("127.0.0.1:0").local_addr()
+    static ASKED: AtomicU32 = AtomicU32::new(0);
+    // Test processes that run side by side begin far apart.
+    let first = std::process::id() % 10_000 * 101;
+    let next = || 20_000 + (first + ASKED.fetch_add(1, Ordering::Relaxed)) % 10_000;
+    std::iter::repeat_with(|| addr(&format!("127.0.0.1:{}", next())))
+        .take(1000)
+        .find(|address| NetTransport::bind(*address).is_ok())
+        .expect("a port is free")
 }
 
 async fn within<F: Future>(future: F) -> F::Output {
@@ -105,8 +113,8 @@ fn binding_needs_a_runtime() {
 
 #[tokio::test]
 async fn dropped_transport_frees_its_port() {
-    let (first, peer) = (bind("127.0.0.1:0"), bind("127.0.0.1:0"));
-    let local = first.local_addr();
+    let local = free_port();
+    let (first, peer) = (bind(&local.to_string()), bind("127.0.0.1:0"));
     // A stream lingers in TIME_WAIT on the port, as after a restart during a sync.
     let (near, accepted) =
         within(async { tokio::join!(peer.connect(local), first.accept()) }).await;

@@ -149,11 +149,11 @@ async fn raw_bytes_on_both_ports_change_nothing() {
 #[tokio::test]
 async fn join_error_names_refused_and_unresolved_addresses() {
     let agent = agent("a").spawn().await.unwrap();
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let closed = "127.0.0.1:1";
     // glibc refuses a leading hyphen without a question to a DNS server.
-    let error = agent.join(vec![free.to_string(), "-no-host.invalid:1".into()]).await;
+    let error = agent.join(vec![closed.to_owned(), "-no-host.invalid:1".into()]).await;
     let text = error.unwrap_err().to_string();
-    assert!(text.contains(&free.to_string()) && text.contains("refused"), "{text}");
+    assert!(text.contains(closed) && text.contains("refused"), "{text}");
     assert!(text.contains("-no-host.invalid:1 (its name cannot be resolved"), "{text}");
 }
 
