@@ -8,9 +8,10 @@ import socket
 
 from lab.waiting import Failure
 
-# Below the ports that the system assigns on its own, and below those of the Rust tests.
-PORTS = range(10_000, 17_000)
-# Scripts that run side by side begin far apart.
+# Below the ports that the system assigns on its own, and below those of the Rust tests. Browsers
+# refuse to connect to 10080.
+PORTS = range(10_100, 17_000)
+# Scripts that run side by side mostly begin far apart.
 _places = itertools.count(os.getpid() * 101)
 
 

@@ -27,7 +27,7 @@ fn bind(text: &str) -> NetTransport {
 /// ports that systems assign on their own.
 fn free_port() -> SocketAddr {
     static ASKED: AtomicU32 = AtomicU32::new(0);
-    // Test processes that run side by side begin far apart.
+    // Test processes that run side by side mostly begin far apart.
     let first = std::process::id() % 10_000 * 101;
     let next = || 20_000 + (first + ASKED.fetch_add(1, Ordering::Relaxed)) % 10_000;
     std::iter::repeat_with(|| addr(&format!("127.0.0.1:{}", next())))

@@ -256,8 +256,8 @@ pub(crate) struct Agent {
 }
 
 impl Agent {
-    /// Starts an agent on free ports, unless `args` has others, and waits for its banner. Nothing
-    /// else gets its gossip address after its end, so it can restart there.
+    /// Starts an agent on free ports, unless `args` has others, and waits for its banner. No other
+    /// test of this process gets its gossip address, so it can restart there.
     pub(crate) fn start(name: &str, args: &[&str]) -> Self {
         let fixed = ["agent", "--name", name, "--profile", "local"];
         let mut command = swim(&[&fixed[..], &["--http-addr", "127.0.0.1:0"]].concat());
@@ -375,7 +375,7 @@ pub(crate) fn file(name: &str, text: &str) -> String {
 /// below the ports that systems assign on their own, so no connection takes it in the meantime.
 pub(crate) fn free_port() -> u16 {
     static ASKED: AtomicU16 = AtomicU16::new(0);
-    // Test processes that run side by side begin far apart.
+    // Test processes that run side by side mostly begin far apart.
     let first = (std::process::id() % 10_000 * 101 % 10_000) as u16;
     let is_free = |port: &u16| {
         let address = ("127.0.0.1", *port);
