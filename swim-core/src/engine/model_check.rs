@@ -134,7 +134,7 @@ impl<P: Profile> Engine<P> {
         for (member, suspicion) in &suspicions.suspects {
             (member, now.since(suspicion.started), suspicion.first_seq).hash(to);
             if self.cx.tries_streams() {
-                suspicion.last_stream.map(|at| now.since(at)).hash(to);
+                (suspicion.last_stream.map(|at| now.since(at)), suspicion.is_refusing).hash(to);
             }
             (std::mem::discriminant(&suspicion.phase), suspicion.has_other_verdict).hash(to);
             if let Some(silence) = suspicion.silence() {

@@ -118,9 +118,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let last = self.detection.suspicions.get(member).and_then(|it| it.last_stream);
         let lifetime = self.cx.config.probe_interval * STREAM as u32;
         if last.is_some_and(|opened| now.since(opened) < lifetime) {
-            return share > STREAM && self.detection.crashes.may_have_refused(member);
+            let may_have_ended =
+                self.is_refusing(member) || !self.detection.crashes.has_connected();
+            return share > STREAM && may_have_ended;
         }
         share > 1
+    }
+
+    fn is_refusing(&self, suspect: MemberIdx) -> bool {
+        self.detection.suspicions.get(suspect).is_some_and(|it| it.is_refusing)
     }
 
     /// Sends a ping with the suspicion in one datagram, under the sequence numbers of a probe.
@@ -146,6 +152,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if has_stream {
             if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
                 suspicion.last_stream = Some(now);
+                suspicion.is_refusing = false;
             }
             self.cx.send_by_stream(to, Message::Ping { seq: seq + SEQS - 1 }, self.out);
             if let Some(rumor) = accusation {
@@ -162,14 +169,14 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Returns true if a stream to a suspect counts towards [`MAX_STREAMS`].
     ///
     /// The last ping never counts, because the verdict rests on it. Two more kinds are exempt: a
-    /// member without datagrams gets no other ping, and a refused stream does not stay open. In a
-    /// large cluster both count, or they would take the streams that the last pings need.
+    /// member without datagrams gets no other ping, and a refused stream does not stay open. A
+    /// refusal exempts only the next stream, because the host may fall silent. If this node's share
+    /// is one packet, both kinds count, or they would take the streams that the last pings need.
     fn is_stream_limited(&self, now: Time, member: MemberIdx) -> bool {
         if self.detection.suspicions.is_expired(member) {
             return false;
         }
-        let is_exempt =
-            self.only_streams_reach(member) || self.detection.crashes.has_refused(member);
+        let is_exempt = self.is_refusing(member) || self.only_streams_reach(member);
         !is_exempt || self.share_of_packets(now, member) <= 1
     }
 

@@ -118,8 +118,8 @@ fn monitor_of_many_suspects_opens_few_streams() {
     assert_eq!(pings.count(), 4);
 }
 
-#[test]
-fn refusing_suspects_take_no_streams_from_others() {
+/// Returns a monitor of the silent suspect 5, and of the suspects 6 to 14, whose hosts have refused.
+fn with_refusing_suspects() -> Lone {
     let mut lone = following(25, 5);
     lone.connection(1, Connection::Accepted);
     for suspect in 6..15 {
@@ -127,12 +127,32 @@ fn refusing_suspects_take_no_streams_from_others() {
         accusation(suspect, &[1, 2, 3, 4]).into_iter().for_each(|it| lone.receive(1, it));
         lone.connection(suspect, Connection::Refused);
     }
+    lone
+}
+
+#[test]
+fn refusing_suspects_take_no_streams_from_others() {
+    let mut lone = with_refusing_suspects();
     for second in 0..4 {
         lone.clear_log();
         lone.run(1.0);
         let has_stream = |suspect| lone.streamed.iter().any(|(_, to, _)| *to == suspect);
         assert!((6..15).all(has_stream), "second {second}");
+        (6..15).for_each(|suspect| lone.connection(suspect, Connection::Refused));
     }
+}
+
+#[test]
+fn suspects_that_stop_refusing_get_one_stream_at_a_time() {
+    let mut lone = with_refusing_suspects();
+    lone.run(0.5);
+    lone.clear_log();
+    lone.run(4.0);
+    let pings = lone.streamed.iter().filter(|(_, to, message)| {
+        (6..15).contains(to) && matches!(message, GossipMessage::Ping { .. })
+    });
+    // Only the routine probes remain, with at most two streams in each period.
+    assert!(pings.count() <= 8, "{:?}", lone.streamed);
 }
 
 #[test]
