@@ -2,9 +2,8 @@
 #![cfg(target_os = "linux")]
 
 use std::fs;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU8, Ordering};
 
 use serde_json::{Value, json};
 use swim_catalog::{Catalog, Check, Service, Status};
@@ -15,10 +14,7 @@ use crate::support::{SECOND, node, until};
 
 /// Returns a data directory in which the check of `web` passes, and the server for that check.
 async fn passing(name: &str, edit: fn(&mut Check)) -> (PathBuf, TcpListener) {
-    // Each server has its own host, so no other one answers at its address after it has closed.
-    static HOSTS: AtomicU8 = AtomicU8::new(1);
-    let host = Ipv4Addr::new(127, 41, 0, HOSTS.fetch_add(1, Ordering::Relaxed));
-    let (directory, server) = (directory(name), TcpListener::bind((host, 0)).unwrap());
+    let (directory, server) = (directory(name), TcpListener::bind("127.0.0.1:0").unwrap());
     let mut web = Service::new("web", 1);
     web.checks.push(Check::tcp(server.local_addr().unwrap().to_string()));
     web.checks[0].interval = Some(3_600 * SECOND);
@@ -28,6 +24,14 @@ async fn passing(name: &str, edit: fn(&mut Check)) -> (PathBuf, TcpListener) {
     until(|| !catalog.checks("web")[0].output.is_empty()).await;
     catalog.save().await.unwrap();
     (directory, server)
+}
+
+/// Closes a server. Returns both ends of a connection, which keeps its port from other tests.
+fn close(server: TcpListener) -> [TcpStream; 2] {
+    let client = TcpStream::connect(server.local_addr().unwrap()).unwrap();
+    let is_own = |it: &TcpStream| it.peer_addr().ok() == client.local_addr().ok();
+    let accepted = server.incoming().map(Result::unwrap).find(is_own).unwrap();
+    [client, accepted]
 }
 
 /// Returns the status in a run that gets no result.
@@ -77,7 +81,7 @@ async fn passing_needs_recent_stamp_of_this_boot() {
 #[tokio::test]
 async fn failures_count_across_restarts() {
     let (directory, server) = passing("streak", |check| check.failures = Some(2)).await;
-    drop(server);
+    let _port = close(server);
     let second = start(&directory).await;
     until(|| second.checks("web")[0].output.contains("refused")).await;
     assert_eq!(second.checks("web")[0].status, Status::Passing);
@@ -96,7 +100,7 @@ async fn failures_count_across_restarts() {
 async fn unstored_failure_overrides_the_initial_status() {
     let (directory, server) =
         passing("unstored", |it| it.initial_status = Some(Status::Passing)).await;
-    drop(server);
+    let _port = close(server);
     let blocked = directory.join(".reports.jsonl.new");
     fs::create_dir(&blocked).unwrap();
     let second = start(&directory).await;
