@@ -24,6 +24,7 @@ fn values_arrive_unchanged_at_other_agents() {
     assert!(listed.lines().count() == 2 && !listed.contains('\x1b'), "{listed}");
     let entry = json!({"member": "a", "key": "text/1", "version": 3, "value": "one\x1b[2J"});
     assert_eq!(b.json(&["kv", "list", "--prefix", "t"])["entries"], json!([entry]));
+    b.until_synced();
     assert_fails(&b.run(&["kv", "get", "a", "text/"]), 1, "\"a\" has no key \"text/\"");
     assert_fails(&b.run(&["kv", "get", "x", "text/1"]), 1, "no member is named \"x\"");
 }

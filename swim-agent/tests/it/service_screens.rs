@@ -44,7 +44,7 @@ fn change_of_health_is_named_on_other_members() {
 #[test]
 fn stream_with_services_is_ordered_and_resumes() {
     let a = Agent::start("a", &[]);
-    until("it has synced", || a.get("/v1/services")["synced"] == true);
+    a.until_synced();
     for name in ["one", "two"] {
         a.ok(&["service", "add", name, "--port=1", "--check-ttl=1h"]);
         a.ok(&["service", "fail", name]);

@@ -56,7 +56,7 @@ fn services_reach_other_agents_and_their_handlers() {
     assert!(b.ok(&["services", "web"]).contains(r"critical  v2    ttl: disk\u{1b} full"));
     assert!(a.ok(&["services"]).contains("ttl: disk"));
     assert!(!a.ok(&["services", "--healthy"]).contains("web"));
-    until("a has synced", || a.get("/v1/services")["synced"] == true);
+    a.until_synced();
     let targets = a.get("/v1/sd/prometheus");
     assert_eq!(
         (targets.as_array().unwrap().len(), &targets[0]["targets"]),
@@ -93,7 +93,7 @@ fn long_answers_and_a_late_handler_get_every_instance() {
     let config = file("services-many", &tables);
     let agent = Agent::start("a", &["--config", &config, "--consul-listen=127.0.0.1:0"]);
     until("all are listed", || statuses(&agent).len() == COUNT);
-    until("it has synced", || agent.get("/v1/services")["synced"] == true);
+    agent.until_synced();
     let count = |name| json!({"name": name, "instances": COUNT / 2, "healthy": COUNT / 2});
     let some = agent.get("/v1/services?limit=1");
     assert_eq!(some["services"], json!([count("s0"), count("s1")]));

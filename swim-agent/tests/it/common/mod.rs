@@ -350,6 +350,12 @@ impl Agent {
     pub(crate) fn until_states(&self, states: &str) {
         until(&format!("{} sees {states}", self.name), || self.states() == states);
     }
+
+    /// Waits until the agent has fetched the keys of its cluster. Before that, it answers 503 for a
+    /// key or a service that it lacks.
+    pub(crate) fn until_synced(&self) {
+        until(&format!("{} has synced", self.name), || self.get("/v1/services")["synced"] == true);
+    }
 }
 
 /// Returns the text of a JSON string.
