@@ -27,8 +27,7 @@ fn agent_outside_allowed_networks_is_rejected_and_logged() {
     until("c has tried to join", || counter("refused_address") > 0);
     a.until_states("a:alive b:alive");
     assert_eq!(counter("sends_refused"), 0);
-    let log = a.process.stderr();
-    assert!(log.contains("outside of the networks that this agent allows, 127.40.1.0/24"), "{log}");
+    a.until_log("outside of the networks that this agent allows, 127.40.1.0/24");
     let refused = a.run(&["join", &c.gossip.to_string()]);
     assert_fails(&refused, 1, "outside of the networks that this agent allows");
     assert_eq!(a.json(&["info"])["allow"], json!(["127.40.1.0/24"]));

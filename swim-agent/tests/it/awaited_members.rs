@@ -42,7 +42,7 @@ fn nothing_is_removed_until_the_wait_ends() {
         "warning: the agent has restarted, and awaits b\n"
     );
 
-    assert!(agent.process.stderr().contains("awaits the members from before its restart: b"));
+    agent.until_log("awaits the members from before its restart: b");
 
     agent.ok(&["force-leave", "b"]);
     until("the end is logged", || agent.process.stderr().contains("no longer awaits members"));

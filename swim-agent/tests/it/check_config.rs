@@ -371,7 +371,7 @@ fn common_metadata_key_gets_a_warning() {
     assert_eq!(stderr(&output).lines().count(), 1, "{}", stderr(&output));
     let agent = Agent::start("a", &["--config", &path]);
     assert_eq!(agent.members()["a"]["metadata"], json!({"name": "shop", "protocol": "http"}));
-    assert!(agent.process.stderr().contains("WARN"), "{}", agent.process.stderr());
+    agent.until_log("WARN");
 }
 
 #[test]

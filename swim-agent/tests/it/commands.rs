@@ -206,7 +206,7 @@ fn flags_override_the_configuration_file() {
     assert_eq!(member["metadata"], serde_json::json!({"role": "db", "zone": "a"}));
     assert_eq!(text(&member["address"]), "127.0.0.1:17946", "from the file");
     assert_eq!(info["probe_interval_ms"], 900, "from the file");
-    assert!(agent.process.stderr().starts_with('{'), "logs are JSON, from the file");
+    assert!(agent.until_log("agent started").starts_with('{'), "logs are JSON, from the file");
 }
 
 #[test]

@@ -155,7 +155,7 @@ fn answered_changes_survive_repeated_kills() {
             let held = text(&agent.members()["a"]["metadata"]["n"]).parse::<u32>().unwrap();
             assert!((acked..=acked + 1).contains(&held), "life {life}: {held} after {acked}");
         }
-        let log = agent.process.stderr();
+        let log = agent.until_log("agent started");
         assert!(!log.contains("damaged") && !log.contains("ERROR"), "{log}");
         let hammered = &*agent;
         let last = AtomicU32::new(acked);
@@ -215,7 +215,7 @@ fn agent_keeps_its_name_on_a_renamed_host() {
     let command = swim(&[&args[..], &["--data-dir", &directory]].concat());
     let agent = Agent::of("old-host", command);
     agent.until_states("old-host:alive");
-    let log = agent.process.stderr();
+    let log = agent.until_log("agent started");
     let lines: Vec<&str> =
         log.lines().filter(|line| line.contains("the data directory belongs to")).collect();
     assert!(lines.len() == 1 && lines[0].contains("\"old-host\""), "{log}");
@@ -239,7 +239,7 @@ fn truncated_state_file_is_reported_and_used() {
     let agent = start(&place, "a", &[]);
     let metadata = agent.members()["a"]["metadata"].to_string();
     assert_eq!(metadata, r#"{"kept":"1"}"#);
-    let log = agent.process.stderr();
+    let log = agent.until_log("agent started");
     let warnings: Vec<&str> = log.lines().filter(|line| line.contains("WARN")).collect();
     assert!(warnings.len() == 1 && warnings[0].contains("bytes of an unfinished record"), "{log}");
 }
@@ -258,8 +258,8 @@ fn damaged_state_file_is_repaired_and_backed_up() {
     let agent = start(&place, "a", &[]);
     let metadata = agent.members()["a"]["metadata"].to_string();
     assert_eq!(metadata, r#"{"first":"1","second":"2"}"#);
-    let log = agent.process.stderr();
-    assert!(log.contains("are damaged") && log.contains("at offset"), "{log}");
+    let log = agent.until_log("are damaged");
+    assert!(log.contains("at offset"), "{log}");
     assert_eq!(fs::read(place.join("a/state.damaged")).unwrap(), bytes);
 }
 
@@ -324,8 +324,7 @@ fn full_disk_while_running_is_logged_and_survived() {
     );
     let errors = || agent.json(&["info"])["counters"]["state_errors"].as_u64().unwrap();
     until("the error is counted", || errors() > 0);
-    until("the error is logged", || agent.process.stderr().contains("cannot be written"));
-    let log = agent.process.stderr();
+    let log = agent.until_log("cannot be written");
     let error_lines: Vec<&str> = log.lines().filter(|line| line.contains("ERROR")).collect();
     assert!(error_lines.len() == 1 && error_lines[0].contains("cannot be written"), "{log}");
     let held = || state::read(&place.join("a")).expect("a readable state").overlay;

@@ -94,7 +94,7 @@ fn removed_handler_finishes_running_and_drops_waiting_events() {
     agent.ok(&["event", "late"]);
     until("the remaining handler still runs", || read(&received).contains("late"));
     assert_eq!((lines("begun"), dropped()), (8, 4.into()));
-    let log = agent.process.stderr();
+    let log = agent.until_log("removed, it missed 4 events");
     let named = log.lines().find(|line| line.contains("removed, it missed 4 events"));
     assert!(named.is_some_and(|line| line.contains("handler echo:")), "{log}");
 }

@@ -68,7 +68,7 @@ fn long_lines_and_floods_are_cut() {
     let lines = output(&agent);
     assert_eq!(lines[0], format!("{} [cut]", "x".repeat(8_192)));
     assert_eq!(lines[1..], ["y"; 4_999]);
-    assert!(agent.process.stderr().contains("95001 lines were dropped"));
+    agent.until_log("95001 lines were dropped");
 }
 
 #[test]

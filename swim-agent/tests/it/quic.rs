@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use rustix::process::Signal;
 
-use crate::common::{Agent, LONG_SUSPICIONS, assert_fails, directory, file, run, stderr, until};
+use crate::common::{Agent, LONG_SUSPICIONS, assert_fails, directory, file, run, stderr};
 
 /// A directory with an authority, and with the certificates that it issued.
 pub(crate) struct Authority(PathBuf);
@@ -48,11 +48,6 @@ fn start(name: &str, flags: &[String], more: &[&str]) -> Agent {
     Agent::start(name, &flags)
 }
 
-/// Waits until the log of an agent has a text.
-fn until_log(agent: &Agent, text: &str) {
-    until(&format!("{} logs {text:?}", agent.name), || agent.process.stderr().contains(text));
-}
-
 #[test]
 fn members_with_certificates_form_a_cluster() {
     let authority = Authority::new("cluster");
@@ -76,19 +71,19 @@ fn refused_member_and_its_seed_log_the_cause() {
     let join = ["--join", &seed.gossip.to_string()];
 
     let foreign = Authority::new("foreign").start("web-2", &join);
-    until_log(&foreign, "has a certificate that is from another authority");
-    until_log(&seed, "rejects the certificate of this node, because it is from another authority");
+    foreign.until_log("has a certificate that is from another authority");
+    seed.until_log("rejects the certificate of this node, because it is from another authority");
 
     let revoked = authority.start("web-4", &join);
-    until_log(&revoked, "rejects the certificate of this node, because it is revoked");
-    until_log(&seed, "has a certificate that is revoked");
+    revoked.until_log("rejects the certificate of this node, because it is revoked");
+    seed.until_log("has a certificate that is revoked");
 
     let plain = Agent::start("web-5", &join);
-    until_log(&plain, "and with the same transport?");
-    until_log(&seed, &format!("{} sends them without QUIC", plain.gossip));
+    plain.until_log("and with the same transport?");
+    seed.until_log(&format!("{} sends them without QUIC", plain.gossip));
     let lost = authority.start("web-6", &["--join", &plain.gossip.to_string()]);
-    until_log(&lost, "does not answer: it is not reached");
-    until_log(&plain, "it is QUIC, and this agent uses UDP and TCP");
+    lost.until_log("does not answer: it is not reached");
+    plain.until_log("it is QUIC, and this agent uses UDP and TCP");
     assert_eq!(seed.states(), "web-1:alive");
 }
 
@@ -134,7 +129,7 @@ fn renewed_certificate_needs_no_restart() {
     for agent in [&a, &b] {
         authority.tls(&["issue", &agent.name, "--renew", "--days", "5"]);
         agent.process.signal(Signal::HUP);
-        until_log(agent, "the certificate expires in 4 days");
+        agent.until_log("the certificate expires in 4 days");
     }
     let c = authority.start("web-3", &["--join", &b.gossip.to_string()]);
     for agent in [&a, &b, &c] {
@@ -142,7 +137,7 @@ fn renewed_certificate_needs_no_restart() {
     }
     fs::write(authority.path("web-1.pem"), "damaged").unwrap();
     a.process.signal(Signal::HUP);
-    until_log(&a, "SIGHUP: nothing was changed: ");
+    a.until_log("SIGHUP: nothing was changed: ");
     b.until_states("web-1:alive web-2:alive web-3:alive");
     let key = fs::read_to_string(authority.path("web-1.key")).unwrap();
     let secret = key.lines().nth(1).unwrap();
@@ -206,7 +201,7 @@ fn change_to_quic(test: &str, flags: &[&str]) {
         for agent in &agents {
             config(&agent.name, mode);
             agent.process.signal(Signal::HUP);
-            until_log(agent, &format!("TLS mode is {mode}"));
+            agent.until_log(&format!("TLS mode is {mode}"));
         }
         for agent in &agents {
             assert!(agent.ok(&["query", "ping", "--timeout", "60s"]).contains("3 acks"));

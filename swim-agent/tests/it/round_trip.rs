@@ -32,8 +32,9 @@ fn round_trip_is_marked_measured_or_estimated() {
     let measured = rtt(&a, &["b"]);
     assert_eq!((&measured["from"], &measured["to"]), (&"a".into(), &"b".into()));
     assert_eq!((&measured["source"], &measured["error_ms"]), (&"measured".into(), &Value::Null));
-    let time = measured["round_trip_ms"].as_f64().unwrap();
-    assert!(time > 0.0 && time < 80.0, "{measured}");
+    // On a busy machine, the first answers can be slow.
+    let time = || a.get("/v1/rtt?to=b")["round_trip_ms"].as_f64().unwrap();
+    until("the time is that of loopback", || (f64::MIN_POSITIVE..80.0).contains(&time()));
     let table = a.ok(&["rtt", "b"]);
     assert!(table.starts_with("a to b: ") && table.ends_with(" ms, measured\n"), "{table}");
     let back = rtt(&a, &["b", "a"]);

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::common::{Agent, assert_fails, run, stderr, stdout};
+use crate::common::{Agent, assert_fails, run, stderr, stdout, until};
 
 #[test]
 fn everything_can_be_listed() {
@@ -31,6 +31,7 @@ fn service_may_be_named_like_a_verb() {
     for name in ["list", "web"] {
         agent.ok(&["service", "add", name, "--port", "80"]);
     }
+    until("both are listed", || agent.get("/v1/services")["instances"].get(1).is_some());
     for args in [&["services", "list"][..], &["services", "list", "list"]] {
         let instances = &agent.json(args)["instances"];
         assert_eq!((&instances[0]["service"], instances.get(1)), (&json!("list"), None));

@@ -351,6 +351,13 @@ impl Agent {
         until(&format!("{} sees {states}", self.name), || self.states() == states);
     }
 
+    /// Waits until the log has this text, and returns the log. A thread of the agent writes it, so
+    /// a line can come later than the banner or the answer to a command.
+    pub(crate) fn until_log(&self, text: &str) -> String {
+        let log = || Some(self.process.stderr()).filter(|log| log.contains(text));
+        eventually(&format!("{} logs {text:?}", self.name), log)
+    }
+
     /// Waits until the agent has fetched the keys of its cluster. Before that, it answers 503 for a
     /// key or a service that it lacks.
     pub(crate) fn until_synced(&self) {
