@@ -87,6 +87,7 @@ def try_stored_services(cluster: Cluster) -> None:
             agent.end(signal.SIGTERM)
             agent.program = program
             agent.start()
+            wait("the services are listed", lambda: len(state()) >= len(instances))
             restored = [instance for instance in state() if instance["id"] != "more"]
             if lacking := [
                 old for old in instances if not any(old.items() <= it.items() for it in restored)

@@ -205,8 +205,8 @@ fn truncated_state_file_keeps_its_complete_records() {
     let data = place.join("data");
     let directory = data.to_str().unwrap();
     let mut agent = Agent::start("n1", &["--data-dir", directory]);
-    agent.ok(&["meta", "set", "first=1"]);
-    agent.ok(&["meta", "set", "second=2"]);
+    agent.store_metadata(&["first=1"]);
+    agent.store_metadata(&["second=2"]);
     agent.process.kill();
     let whole = fs::read(data.join("state")).unwrap();
     for cut in [0, 1, 7, 8, 9, whole.len() / 2, whole.len() - 1] {

@@ -371,7 +371,11 @@ fn common_metadata_key_gets_a_warning() {
     assert_eq!(stderr(&output).lines().count(), 1, "{}", stderr(&output));
     let agent = Agent::start("a", &["--config", &path]);
     assert_eq!(agent.members()["a"]["metadata"], json!({"name": "shop", "protocol": "http"}));
-    agent.until_log("WARN");
+    let log = agent.until_log("counts as metadata");
+    assert!(
+        log.lines().any(|it| it.contains("WARN") && it.contains("counts as metadata")),
+        "{log}"
+    );
 }
 
 #[test]

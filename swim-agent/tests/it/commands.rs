@@ -57,13 +57,16 @@ fn members_are_filtered_and_printed() {
         members.iter().map(|member| text(&member["name"])).collect::<Vec<_>>().join(" ")
     };
     assert_eq!(names(&[]), "a b");
-    assert_eq!(names(&["--state", "alive"]), "a b");
+    // On a busy machine, b may be a suspect for a moment.
+    until("both are alive", || names(&["--state", "alive"]) == "a b");
     assert_eq!(names(&["--state", "dead", "--state", "left"]), "");
     assert_eq!(names(&["--name", "^a$"]), "a");
     assert_eq!(names(&["--meta", "role=e"]), "a", "a search, not a whole match");
     assert_eq!(names(&["--meta", r"role=\+1&x$"]), "b", "the query is encoded");
     assert_eq!(names(&["--meta", "role=.", "--meta", "zone=."]), "a");
-    let table = a.ok(&["members", "--name", "b"]);
+    let table = eventually("b is shown as alive", || {
+        Some(a.ok(&["members", "--name", "b"])).filter(|table| table.contains(" alive "))
+    });
     let mut lines = table.lines();
     let header: Vec<_> = lines.next().unwrap().split_whitespace().collect();
     assert_eq!(header, ["NAME", "ADDRESS", "STATE", "AGE", "SEEN", "RTT", "STREAM", "METADATA"]);

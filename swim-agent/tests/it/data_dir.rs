@@ -134,7 +134,7 @@ fn metadata_survives_a_power_cut() {
     let mut agent = start(&place, "a", &["--meta", "role=web", "--meta", "zone=a"]);
     agent.ok(&["meta", "rm", "zone"]);
     for life in 0..5 {
-        agent.ok(&["meta", "set", &format!("life={life}"), &format!("k{life}=v")]);
+        agent.store_metadata(&[&format!("life={life}"), &format!("k{life}=v")]);
         // The agent is killed at once, because an answered change must be on the disk.
         agent.process.kill();
         agent = start(&place, "a", &["--meta", "role=web", "--meta", "zone=a"]);
@@ -161,11 +161,16 @@ fn answered_changes_survive_repeated_kills() {
         let last = AtomicU32::new(acked);
         thread::scope(|scope| {
             scope.spawn(|| {
-                for n in acked + 1.. {
-                    if !hammered.run(&["meta", "set", &format!("n={n}")]).status.success() {
+                loop {
+                    let n = last.load(Ordering::Relaxed) + 1;
+                    let output = hammered.run(&["meta", "set", &format!("n={n}")]);
+                    if !output.status.success() {
                         break;
                     }
-                    last.store(n, Ordering::Relaxed);
+                    // On a slow disk, the command warns that the change is not stored.
+                    if output.stderr.is_empty() {
+                        last.store(n, Ordering::Relaxed);
+                    }
                 }
             });
             // The changes go on, so the kill hits one of them at a random stage.
@@ -230,8 +235,8 @@ fn agent_keeps_its_name_on_a_renamed_host() {
 fn truncated_state_file_is_reported_and_used() {
     let place = empty_dir("cut");
     let mut agent = start(&place, "a", &["--meta", "role=web"]);
-    agent.ok(&["meta", "set", "kept=1"]);
-    agent.ok(&["meta", "set", "torn=1"]);
+    agent.store_metadata(&["kept=1"]);
+    agent.store_metadata(&["torn=1"]);
     agent.process.kill();
     let file = place.join("a/state");
     let whole = fs::read(&file).unwrap();
@@ -248,9 +253,9 @@ fn truncated_state_file_is_reported_and_used() {
 fn damaged_state_file_is_repaired_and_backed_up() {
     let place = empty_dir("damaged");
     let mut agent = start(&place, "a", &[]);
-    agent.ok(&["meta", "set", "first=1"]);
+    agent.store_metadata(&["first=1"]);
     let at = fs::read(place.join("a/state")).unwrap().len() - 3;
-    agent.ok(&["meta", "set", "second=2"]);
+    agent.store_metadata(&["second=2"]);
     agent.process.kill();
     let mut bytes = fs::read(place.join("a/state")).unwrap();
     bytes[at] ^= 1;

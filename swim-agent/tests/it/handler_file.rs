@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use crate::common::{Agent, Process, assert_fails, file, run, shell_until, until};
+use crate::common::{Agent, Process, assert_fails, eventually, file, run, shell_until, until};
 use rustix::process::{Pid, Signal, test_kill_process_group};
 
 /// Returns an unused path for the output of handlers, also as text.
@@ -156,9 +156,11 @@ fn file_handler_has_its_own_timeout() {
     );
     let config = file("timeout.toml", &text);
     let agent = Agent::start("a", &["--config", &config]);
-    agent.ok(&["event", "e"]);
-    until("it runs", || read(&path).ends_with('\n'));
-    let group = Pid::from_raw(read(&path).trim().parse().unwrap()).unwrap();
+    // On a busy machine, the timeout can end a command before its first step.
+    let group = eventually("it runs", || {
+        agent.ok(&["event", "e"]);
+        Pid::from_raw(read(&path).strip_suffix('\n')?.parse().ok()?)
+    });
     until("the whole process group is killed", || test_kill_process_group(group).is_err());
     until("the timeout is logged", || agent.process.stderr().contains("killed after 300ms"));
 }

@@ -5,7 +5,7 @@ use std::fs;
 
 use serde_json::json;
 
-use crate::common::{Agent, Process, assert_fails, directory, until};
+use crate::common::{Agent, Process, assert_fails, directory, stderr, until};
 
 #[test]
 fn values_arrive_unchanged_at_other_agents() {
@@ -24,9 +24,10 @@ fn values_arrive_unchanged_at_other_agents() {
     assert!(listed.lines().count() == 2 && !listed.contains('\x1b'), "{listed}");
     let entry = json!({"member": "a", "key": "text/1", "version": 3, "value": "one\x1b[2J"});
     assert_eq!(b.json(&["kv", "list", "--prefix", "t"])["entries"], json!([entry]));
-    b.until_synced();
     assert_fails(&b.run(&["kv", "get", "a", "text/"]), 1, "\"a\" has no key \"text/\"");
-    assert_fails(&b.run(&["kv", "get", "x", "text/1"]), 1, "no member is named \"x\"");
+    let of_unknown_member = || b.run(&["kv", "get", "x", "text/1"]);
+    until("b knows its whole cluster", || !stderr(&of_unknown_member()).contains("not fetched"));
+    assert_fails(&of_unknown_member(), 1, "no member is named \"x\"");
 }
 
 #[test]

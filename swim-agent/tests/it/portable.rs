@@ -79,7 +79,7 @@ fn ready_fails_until_the_agent_has_joined() {
     let seed = format!("127.0.0.1:{}", free_port());
     let b = Agent::start("b", &["--join", &seed]);
     assert_fails(&b.run(&["ready"]), 1, "no seed has answered");
-    assert_fails(&b.run(&["ready", "--wait", "300ms"]), 1, &seed);
+    assert_fails(&b.run_until_answered(&["ready", "--wait", "300ms"]), 1, &seed);
     let _a = Agent::start("a", &["--bind", &seed]);
     assert_eq!(b.ok(&["ready", "--wait", "60s"]), "ready\n");
     assert_eq!(b.json(&["ready"])["status"], "ready");

@@ -28,7 +28,7 @@ fn round_trip_is_marked_measured_or_estimated() {
     for agent in [&a, &b, &c] {
         agent.until_states("a:alive b:alive c:alive");
     }
-    until("it is measured", || known(&a, &["b"]));
+    until("it is measured", || known(&a, &["b"]) && rtt(&a, &["b"])["source"] == "measured");
     let measured = rtt(&a, &["b"]);
     assert_eq!((&measured["from"], &measured["to"]), (&"a".into(), &"b".into()));
     assert_eq!((&measured["source"], &measured["error_ms"]), (&"measured".into(), &Value::Null));

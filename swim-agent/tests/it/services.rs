@@ -53,6 +53,7 @@ fn services_reach_other_agents_and_their_handlers() {
     handled("critical");
     assert_eq!(statuses(&a), ["db passing", "web critical"]);
     assert_eq!(a.get("/v1/info")["services"]["failing"], 1);
+    until("b lists it too", || statuses(&b) == statuses(&a));
     assert!(b.ok(&["services", "web"]).contains(r"critical  v2    ttl: disk\u{1b} full"));
     assert!(a.ok(&["services"]).contains("ttl: disk"));
     assert!(!a.ok(&["services", "--healthy"]).contains("web"));

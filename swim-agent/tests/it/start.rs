@@ -153,6 +153,8 @@ fn only_one_agent_takes_over_a_stale_socket() {
         let (path, address) = socket(&format!("race{round}"));
         // `kill -9` leaves a socket like this.
         drop(UnixListener::bind(&path).unwrap());
+        // A process that another test starts has a copy of it until its `exec`.
+        until("it is stale", || std::os::unix::net::UnixStream::connect(&path).is_err());
         let start = |_| {
             let args = ["agent", "--bind", "127.0.0.1:0", "--http-addr", &address];
             Process::start(swim(&args))

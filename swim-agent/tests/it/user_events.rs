@@ -6,8 +6,8 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use crate::common::{
-    Agent, Process, assert_fails, eventually, file, long_suspicions, stderr, stdout, swim, text,
-    until,
+    Agent, Process, assert_fails, eventually, file, long_suspicions, stderr, stdout, succeeded,
+    swim, text, until,
 };
 use serde_json::{Value, json};
 
@@ -94,7 +94,8 @@ fn monitor_prints_one_line_per_event_or_query() {
     let monitor = Process::start(agent.command(&["monitor"]));
     until("the monitor watches", || monitor.stderr().contains("watching"));
     agent.ok(&["event", "e", "a\x1bb\nc"]);
-    agent.ok(&["query", "q", "--timeout", "100ms"]);
+    // The query is sent, even if the command gives up on a busy agent.
+    agent.run(&["query", "q", "--timeout", "100ms"]);
     until("both are shown", || monitor.stdout().lines().count() == 2);
     let printed = monitor.stdout();
     assert!(printed.contains(r"  user       e  by n1: a\u{1b}b\nc"), "{printed}");
@@ -108,7 +109,7 @@ fn unanswered_query_lists_acks_and_times_out() {
     // On a busy machine, an ack may miss the timeout.
     let said = eventually("both acks arrive in time", || {
         let started = Instant::now();
-        let said = lines(&agents[1].ok(&args));
+        let said = lines(&succeeded(&agents[1].run_until_answered(&args)));
         assert!(started.elapsed() >= Duration::from_secs(1));
         (said.last()?["acks"] == 2).then_some(said)
     });
@@ -120,7 +121,8 @@ fn unanswered_query_lists_acks_and_times_out() {
     let done = said.last().unwrap();
     assert_eq!((&done["acks"], &done["answers"]), (&2.into(), &0.into()));
     assert_eq!(done["missing"], serde_json::json!(["n1", "n3"]));
-    let quiet = agents[1].ok(&["query", "load", "--node", "n4", "--no-ack", "--timeout", "300ms"]);
+    let args = ["query", "load", "--node", "n4", "--no-ack", "--timeout", "300ms"];
+    let quiet = succeeded(&agents[1].run_until_answered(&args));
     assert!(quiet.contains("0 acks, 0 answers") && quiet.contains("no answer from n4"), "{quiet}");
 }
 

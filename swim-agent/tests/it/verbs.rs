@@ -9,6 +9,7 @@ fn everything_can_be_listed() {
     let agent = Agent::start("a", &["--meta", "role=db"]);
     agent.ok(&["kv", "set", "shard", "1"]);
     agent.ok(&["service", "add", "web", "--port", "80"]);
+    until("it is listed", || agent.get("/v1/services")["instances"].get(0).is_some());
     for (command, expected) in [
         ("members", "alive"),
         ("meta", "role=db"),

@@ -125,7 +125,12 @@ async fn status_decides_if_the_body_never_ends() {
         let (url, _) = scripted(move |_| vec![head(200, 1 << 30) + &"x".repeat(sent)]).await;
         let mut check = Check::http(url);
         check.timeout = Some(limit);
-        assert_eq!(result(check).await, (true, "HTTP 200 OK".to_owned()));
+        // On a busy machine, even the status can miss the short limit once.
+        let mut outcome = result(check.clone()).await;
+        if outcome.1.starts_with("no result within") {
+            outcome = result(check).await;
+        }
+        assert_eq!(outcome, (true, "HTTP 200 OK".to_owned()));
     }
 }
 

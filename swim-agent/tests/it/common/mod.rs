@@ -5,7 +5,7 @@ pub(crate) mod skip;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -109,6 +109,12 @@ pub(crate) fn stdout(output: &Output) -> String {
 /// Returns the standard error of a command.
 pub(crate) fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).expect("errors are text")
+}
+
+/// Checks that a command succeeded, and returns its standard output.
+pub(crate) fn succeeded(output: &Output) -> String {
+    assert!(output.status.success(), "{}", stderr(output));
+    stdout(output)
 }
 
 /// Checks that a command failed with `code` and one line that contains `culprit`.
@@ -317,6 +323,22 @@ impl Agent {
         stdout(&output)
     }
 
+    /// Runs a command with a short time limit, until the agent answers within it. On a busy machine,
+    /// the command can give up on the agent.
+    pub(crate) fn run_until_answered(&self, args: &[&str]) -> Output {
+        let answered = || Some(self.run(args)).filter(|output| output.status.code() != Some(3));
+        eventually(&format!("{} answers swim {args:?}", self.name), answered)
+    }
+
+    /// Sets metadata, and returns when it is stored. On a slow disk, the command only warns.
+    pub(crate) fn store_metadata(&self, pairs: &[&str]) {
+        until("the metadata is stored", || {
+            let output = self.run(&[&["meta", "set"], pairs].concat());
+            assert!(output.status.success(), "{}", stderr(&output));
+            output.stderr.is_empty()
+        });
+    }
+
     /// Returns the answer to a command with `--format json`.
     pub(crate) fn json(&self, args: &[&str]) -> Value {
         let text = self.ok(&[args, &["--format", "json"]].concat());
@@ -358,8 +380,8 @@ impl Agent {
         eventually(&format!("{} logs {text:?}", self.name), log)
     }
 
-    /// Waits until the agent has fetched the keys of its cluster. Before that, it answers 503 for a
-    /// key or a service that it lacks.
+    /// Waits until the agent has fetched the services of the members that it reaches. Before that,
+    /// it answers 503 to Prometheus and to Consul's clients.
     pub(crate) fn until_synced(&self) {
         until(&format!("{} has synced", self.name), || self.get("/v1/services")["synced"] == true);
     }
@@ -392,7 +414,10 @@ pub(crate) fn free_port() -> u16 {
     let first = (std::process::id() % 10_000 * 101 % 10_000) as u16;
     let is_free = |port: &u16| {
         let address = ("127.0.0.1", *port);
-        std::net::TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok()
+        let is_bound =
+            TcpListener::bind(address).is_ok_and(|_tcp| UdpSocket::bind(address).is_ok());
+        // A process that another test starts meanwhile has copies of both sockets until its `exec`.
+        is_bound && (cfg!(windows) || TcpStream::connect(address).is_err())
     };
     std::iter::repeat_with(|| 20_000 + (first + ASKED.fetch_add(1, Ordering::Relaxed)) % 10_000)
         .take(1000)
