@@ -93,7 +93,7 @@ spec:
       containers:
         - name: swim
           # Built by deploy/Containerfile.
-          image: registry.example/swim:0.7.0
+          image: registry.example/swim:0.8.0
           args:
             - agent
             - --cluster=swim
