@@ -28,7 +28,7 @@ pub(super) fn is_listening(address: SocketAddr) -> bool {
     address.port() == PORT && !address.ip().is_loopback()
 }
 
-pub(super) fn member_at(address: SocketAddr) -> MemberIdx {
+pub(crate) fn member_at(address: SocketAddr) -> MemberIdx {
     let IpAddr::V4(host) = address.ip() else { panic!("{address} is no simulated member") };
     MemberIdx(host.to_bits() - FIRST_HOST.to_bits())
 }

@@ -27,10 +27,10 @@ const EXAMPLE_SEEDS: usize = 300;
 #[derive(Debug, Parser)]
 #[command(bin_name = "swim-sim search")]
 pub(crate) struct Args {
-    /// Number of schedules.
+    /// Number of seeds. Each has a schedule, and every eighth also one with a long absence.
     #[arg(long, value_name = "K", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     seeds: u64,
-    /// Seed of the first schedule; each further one has the next number.
+    /// The first seed; each further one has the next number.
     #[arg(long, value_name = "S", default_value_t = 1, value_parser = clap::value_parser!(u64).range(..=1 << 62))]
     first_seed: u64,
     /// Sizes of the clusters. Small ones are more frequent.
@@ -39,6 +39,9 @@ pub(crate) struct Args {
     /// Leave out metadata, keys, events and requests.
     #[arg(long)]
     no_work: bool,
+    /// Run only schedules with a long absence, one for each seed.
+    #[arg(long)]
+    absences: bool,
     /// Number of schedules to print for each kind of violation.
     #[arg(long, value_name = "K", default_value_t = 1)]
     show: u8,
@@ -69,25 +72,31 @@ impl Args {
     }
 
     fn search(self, out: &mut impl Write) -> io::Result<bool> {
-        let space = Space { members: self.nodes, has_work: !self.no_work };
+        let space = Space {
+            members: self.nodes,
+            has_work: !self.no_work,
+            has_only_absences: self.absences,
+        };
         let seeds: Vec<u64> = (self.first_seed..self.first_seed + self.seeds).collect();
         let summary = Mutex::new(Summary::default());
         run_seeds(&seeds, "search", self.quiet, |seed| {
-            let outcome = Outcome::of(space.schedule(seed));
-            summary.lock().expect("adding does not panic").add(&outcome);
+            for outcome in space.schedules(seed).into_iter().map(Outcome::of) {
+                summary.lock().expect("adding does not panic").add(&outcome);
+            }
         });
         let mut summary = summary.into_inner().expect("adding does not panic");
         write!(out, "{}", summary.report().text())?;
 
         let known = Vec::from_iter(known::schedules());
         summary.findings.retain(|_, findings| {
-            findings.retain(|finding| !known.contains(&space.schedule(finding.seed)));
+            findings.retain(|finding| !known.contains(&finding.schedule));
             !findings.is_empty()
         });
         for (&kind, findings) in &mut summary.findings {
-            findings.sort_unstable();
+            // The cheapest ones shrink soonest.
+            findings.sort_by_key(|finding| (finding.packets, finding.seed));
             let texts = findings.par_iter().take(self.show.into()).map(|finding| {
-                let found = Outcome::of(space.schedule(finding.seed));
+                let found = Outcome::of(finding.schedule.clone());
                 let shown = if self.no_shrink { found } else { shrink(found, kind) };
                 format!("\nSeed {}: {}", finding.seed, shown.describe(kind))
             });

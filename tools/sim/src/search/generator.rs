@@ -1,4 +1,4 @@
-//! Picks the schedule of a seed.
+//! Picks the schedules of a seed.
 //!
 //! Independent random faults would rarely meet. So a fault often starts near the start or the end
 //! of an earlier one, hits the same hosts or the next ones, and lasts about as long as a timeout.
@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use swim_core::{MemberIdx, Time};
 
+use super::absence;
 use super::schedule::{
-    Action, Cluster, Comeback, Direction, Ending, Hosts, Proxy, Schedule, Step, Work,
+    Action, Cluster, Comeback, Direction, Ending, Hosts, Proxy, Schedule, Step, Work, duration,
 };
 use crate::network::{Effect, Protocols};
 use crate::rng::SimRng;
@@ -21,6 +22,8 @@ const FIRST_STEP: f64 = 2.0;
 const REAPING: f64 = 300.0;
 /// Timeouts of the product besides the tolerated pause, in seconds.
 const TIMEOUTS: [f64; 6] = [1.0, 2.5, 5.0, 10.0, 20.0, 30.0];
+/// One in this many seeds has a second schedule, with a long absence.
+const ABSENCE_EVERY: u64 = 8;
 
 /// The schedules that a search picks from.
 #[derive(Debug, Clone)]
@@ -29,6 +32,8 @@ pub(super) struct Space {
     pub(super) members: RangeInclusive<u32>,
     /// Whether half of the schedules have metadata, keys, events and requests.
     pub(super) has_work: bool,
+    /// Whether each seed has a long absence, and no other schedule.
+    pub(super) has_only_absences: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -58,8 +63,19 @@ const FAMILIES: [(Family, f64); 9] = [
 ];
 
 impl Space {
-    /// Returns the schedule of a seed.
-    pub(super) fn schedule(&self, seed: u64) -> Schedule {
+    /// Returns the schedules of a seed.
+    pub(super) fn schedules(&self, seed: u64) -> Vec<Schedule> {
+        let absence = || absence::schedule(seed, &self.members, self.has_work);
+        if self.has_only_absences {
+            vec![absence()]
+        } else if seed.is_multiple_of(ABSENCE_EVERY) && *self.members.start() <= absence::SMALL {
+            vec![self.mixed_faults(seed), absence()]
+        } else {
+            vec![self.mixed_faults(seed)]
+        }
+    }
+
+    fn mixed_faults(&self, seed: u64) -> Schedule {
         let mut rng = SimRng::new(seed);
         let members = self.size(&mut rng);
         let order = rng.choose(members as usize, members as usize);
@@ -102,11 +118,6 @@ impl Space {
 
 fn hosts_of(numbers: &[u32]) -> Hosts {
     numbers.iter().copied().map(MemberIdx).collect()
-}
-
-/// Rounds to the precision of the notation.
-fn duration(seconds: f64) -> Duration {
-    Duration::from_millis((seconds * 100.0).max(1.0) as u64 * 10)
 }
 
 struct Generator {

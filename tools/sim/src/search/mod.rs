@@ -3,7 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `schedule`, `notation` | A cluster with its faults and its work, and its form as one line. |
-//! | `generator` | Picks the schedule of a seed. |
+//! | `generator`, `absence` | Pick the schedules of a seed. |
 //! | `run`, `site`, `work` | Carry a schedule out on whole nodes. |
 //! | `history` | Records what the users of the members see. |
 //! | `judge` | Compares the history with the promises. |
@@ -11,6 +11,7 @@
 //! | `shrink`, `timeline` | Make a violation easy to read. |
 //! | `command`, `summary` | `swim-sim search` and its report. |
 
+mod absence;
 pub(crate) mod command;
 mod generator;
 mod history;

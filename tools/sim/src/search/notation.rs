@@ -15,12 +15,12 @@ use std::time::Duration;
 use swim_core::{MemberIdx, Time};
 
 use super::schedule::{
-    Action, BOOT, Cluster, Comeback, Direction, Ending, Hosts, MAX_MEMBERS, Proxy, Schedule, Step,
-    Work,
+    Action, Arrival, BOOT, Cluster, Comeback, Direction, Ending, Hosts, MAX_MEMBERS, Proxy,
+    Schedule, Step, Work,
 };
 use crate::network::{Effect, Protocols};
 
-const MAX_SECONDS: f64 = 86_400.0;
+const MAX_SECONDS: f64 = 7.0 * 86_400.0;
 const MAX_BYTES: u32 = 1 << 20;
 
 type Words<T> = &'static [(&'static str, T)];
@@ -74,6 +74,9 @@ impl fmt::Display for Schedule {
         let cluster = &self.cluster;
         let pause = seconds(cluster.tolerate_pause);
         write!(f, "seed={} members={} tolerate={pause}", cluster.seed, cluster.members)?;
+        if let Some(max) = cluster.max_members {
+            write!(f, " max-members={max}")?;
+        }
         if cluster.zones > 0 {
             write!(f, " zones={}", cluster.zones)?;
         }
@@ -112,6 +115,9 @@ impl fmt::Display for Step {
             Action::Sidecar => write!(f, "sidecar"),
             Action::ProxyRestart(_) => write!(f, "proxy-restart"),
             Action::Pause => write!(f, "pause"),
+            Action::Suspend => write!(f, "suspend"),
+            Action::Start(_) => write!(f, "start"),
+            Action::ForceLeave { .. } => write!(f, "force-leave"),
             Action::Slow(wait) => write!(f, "slow={}", seconds(wait)),
             Action::Stop(ending, _) => write!(f, "{}", word(ENDINGS, ending)),
             Action::Work(work, bytes) => write!(f, "{}={bytes}", word(WORK, work)),
@@ -121,13 +127,20 @@ impl fmt::Display for Step {
             Action::Network(_, direction) => word(DIRECTIONS, direction),
             Action::Stop(_, comeback) => word(COMEBACKS, comeback),
             Action::ProxyRestart(proxy) => word(PROXIES, proxy),
+            Action::ForceLeave { prunes: true } => "prune",
             _ => "",
         };
         if !option.is_empty() {
             write!(f, " {option}")?;
         }
         if !self.others.is_empty() {
-            let key = if self.is_work() { "to" } else { "except" };
+            let key = match self.action {
+                Action::Work(..) => "to",
+                Action::ForceLeave { .. } => "of",
+                Action::Start(Arrival::Newcomer) => "via",
+                Action::Start(Arrival::Namesake) => "as",
+                _ => "except",
+            };
             write!(f, " {key}={}", ranges(&self.others))?;
         }
         Ok(())
@@ -178,6 +191,7 @@ fn parse_cluster(text: &str) -> Result<Cluster, String> {
             ("members", _) => {}
             ("seed", seed) => cluster.seed = parse_number(seed, 0..=u64::MAX)?,
             ("tolerate", pause) => cluster.tolerate_pause = parse_seconds(pause)?,
+            ("max-members", max) => cluster.max_members = Some(parse_number(max, 2..=MAX_MEMBERS)?),
             ("zones", zones) => cluster.zones = parse_number(zones, 0..=MAX_MEMBERS)?,
             ("encrypted", "") => cluster.is_encrypted = true,
             ("no-links", hosts) => cluster.without_links = parse_hosts(hosts, cluster.members)?,
@@ -206,18 +220,30 @@ fn parse_step(text: &str, members: u32) -> Result<Step, String> {
     for option in options {
         match (&mut step.action, key_and_value(option)) {
             (Action::Network(..), ("except", hosts))
+            | (Action::ForceLeave { .. }, ("of", hosts))
+            | (Action::Start(Arrival::Newcomer), ("via", hosts))
             | (Action::Work(Work::Request, _), ("to", hosts)) => {
                 step.others = parse_hosts(hosts, members)?;
             }
+            (Action::Start(arrival), ("as", host)) => {
+                *arrival = Arrival::Namesake;
+                step.others = [MemberIdx(parse_number(host, 0..=members - 1)?)].into();
+            }
+            (Action::ForceLeave { prunes }, ("prune", "")) => *prunes = true,
             (Action::Network(_, direction), _) => *direction = meaning(DIRECTIONS, option)?,
             (Action::Stop(_, comeback), _) => *comeback = meaning(COMEBACKS, option)?,
             (Action::ProxyRestart(proxy), _) => *proxy = meaning(PROXIES, option)?,
             _ => return Err(format!("{option:?} is unknown")),
         }
     }
+    if let Some(option) = step.missing_option() {
+        return Err(format!("{option}= is missing"));
+    }
     let mistake = match step.action {
         _ if step.at < Time::ZERO + BOOT => "the members have not started yet",
-        Action::Work(Work::Request, _) if step.others.is_empty() => "to= is missing",
+        Action::Start(_) | Action::ForceLeave { .. } if length.is_some() => {
+            "the step has no length"
+        }
         Action::Slow(wait) if wait > Duration::from_secs(1) => "slow= is above 1s",
         _ => return Ok(step),
     };
@@ -235,6 +261,9 @@ fn parse_action(text: &str) -> Result<Action, String> {
         ("sidecar", "") => Action::Sidecar,
         ("proxy-restart", "") => Action::ProxyRestart(Proxy::Mesh),
         ("pause", "") => Action::Pause,
+        ("suspend", "") => Action::Suspend,
+        ("start", "") => Action::Start(Arrival::Newcomer),
+        ("force-leave", "") => Action::ForceLeave { prunes: false },
         ("slow", wait) => Action::Slow(parse_seconds(wait)?),
         (ending, "") => Action::Stop(meaning(ENDINGS, ending)?, Comeback::Stored),
         (work, bytes) => Action::Work(meaning(WORK, work)?, parse_number(bytes, 0..=MAX_BYTES)?),

@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::judge::paths::Paths;
+use super::judge::rejections::Rejections;
 use super::judge::violation::{Kind, Violation};
-use super::judge::{accuracy, closed_ports, completeness, deliveries, leader, leaves};
+use super::judge::{
+    accuracy, closed_ports, completeness, deliveries, leader, leaves, revivals, standing,
+};
 use super::run::{self, Record};
 use super::schedule::Schedule;
 use super::timeline;
@@ -25,13 +28,18 @@ impl Outcome {
     pub fn of(schedule: Schedule) -> Self {
         let record = run::run(&schedule);
         let mut all = record.violations.clone();
-        let (paths, history) = (Paths::new(&schedule), &record.history);
+        let history = &record.history;
+        let rejections = Rejections::of(&schedule.cluster, history);
+        all.extend(standing::judge(&Paths::new(&schedule), history, &rejections));
+        let with_cuts = rejections.as_cuts(&schedule);
+        let paths = Paths::new(&with_cuts);
         let reports = completeness::judge(&paths, history);
         all.extend(reports.violations);
         all.extend(accuracy::judge(&paths, history));
         all.extend(leaves::judge(&paths, history));
-        all.extend(leader::judge(&schedule, history));
-        all.extend(closed_ports::judge(&schedule, history));
+        all.extend(revivals::judge(&schedule.cluster, history));
+        all.extend(leader::judge(&with_cuts, history));
+        all.extend(closed_ports::judge(&with_cuts, history));
         all.extend(deliveries::judge(&paths, history));
         all.sort_by_key(|violation| violation.at);
         let mut violations = BTreeMap::new();

@@ -4,16 +4,16 @@ use std::net::Ipv4Addr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use swim_core::{MemberIdx, Time};
+use swim_core::{MemberId, MemberIdx, Time};
 use swim_kv::Replicator;
 use swim_node::NodeCore;
 
-use super::history::{History, Request, SentEvent};
+use super::history::{History, Marks, Request, SentEvent};
 use super::judge::agreement::{self, View};
-use super::judge::deliveries;
 use super::judge::leader::STABLE_FOR;
 use super::judge::violation::{Kind, Violation};
-use super::schedule::{Action, BOOT, Comeback, Ending, Schedule, Step, Work};
+use super::judge::{deliveries, leaves};
+use super::schedule::{Action, Arrival, BOOT, Comeback, Ending, Schedule, Step, Work};
 use super::site::Site;
 use super::work::{Job, Submitted};
 use crate::network::{Network, Streams};
@@ -83,7 +83,10 @@ pub(super) fn run(schedule: &Schedule) -> Record {
         let drift = rng.below(2 * DRIFT) as i64 - DRIFT as i64;
         world.set_drift(host, if cluster.skew.is_zero() { 0 } else { drift });
         world.reject_streams(host);
-        turns.push((Time::ZERO + BOOT.mul_f64(rng.unit()), Turn::Boot(host)));
+        let boot = Time::ZERO + BOOT.mul_f64(rng.unit());
+        if schedule.late_start(host).is_none() {
+            turns.push((boot, Turn::Boot(host)));
+        }
     }
     for (number, step) in schedule.steps.iter().enumerate() {
         turns.push((step.at, Turn::Begin(number)));
@@ -126,6 +129,7 @@ impl Run<'_> {
             }
             self.sample_tables();
             self.count_leaders();
+            self.sample_marks();
             if self.world.now() == end {
                 return;
             }
@@ -134,10 +138,25 @@ impl Run<'_> {
 
     fn count_leaders(&mut self) {
         let (now, expected) = (self.world.now(), self.schedule.members() as usize);
-        let leaders =
-            self.world.running().filter(|(_, it)| it.is_leader(now, STABLE_FOR, expected));
-        let count = leaders.count();
+        let leads = |(host, node): &(MemberIdx, &WholeNode)| {
+            node.is_leader(self.world.local_time(*host), STABLE_FOR, expected)
+        };
+        let count = self.world.running().filter(leads).count();
         self.world.observer.history.leaders.push((now, count));
+    }
+
+    fn sample_marks(&mut self) {
+        for host in self.schedule.cluster.hosts() {
+            if !self.world.truth().is_healthy(host) {
+                continue;
+            }
+            let Some(marks) = self.command(host, |core, now| marks_of(core, now)) else { continue };
+            let now = self.world.now();
+            let recorded = &mut self.world.observer.process(host).marks;
+            if recorded.last().is_none_or(|(_, last)| *last != marks) {
+                recorded.push((now, marks));
+            }
+        }
     }
 
     /// Reads the tables of the next member. Reading all after each packet would be much slower.
@@ -168,14 +187,28 @@ impl Run<'_> {
                 Action::Stop(..) if !self.world.truth().is_running(host) => {
                     self.note(host, "has ended already");
                 }
-                Action::Stop(Ending::Leave, _) if takes_commands => self.world.leave(host),
+                Action::Stop(Ending::Leave, _) if takes_commands => {
+                    self.world.observer.process(host).began_leave = Some(step.at);
+                    self.world.leave(host);
+                }
                 Action::Stop(Ending::Leave, _) => {
                     self.note(host, "takes no commands, and is killed");
                     self.stop(host, Ending::Crash);
                 }
                 Action::Stop(ending, _) => self.stop(host, ending),
                 Action::Work(work, bytes) if takes_commands => self.work(host, step, work, bytes),
-                Action::Work(..) => self.note(host, "takes no commands"),
+                Action::ForceLeave { prunes } if takes_commands => {
+                    step.others.iter().for_each(|&other| self.force_leave(host, other, prunes));
+                }
+                Action::Work(..) | Action::ForceLeave { .. } => {
+                    self.note(host, "takes no commands")
+                }
+                Action::Start(arrival) => {
+                    if let (Arrival::Namesake, Some(&owner)) = (arrival, step.others.first()) {
+                        self.world.observer.copy_name(host, owner);
+                    }
+                    self.start(host, Comeback::Fresh);
+                }
                 Action::ProxyRestart(_) => {
                     self.world.call(host, |node, _, io| node.close_watches(io));
                 }
@@ -225,22 +258,35 @@ impl Run<'_> {
     fn apply_conditions(&mut self, host: MemberIdx) {
         let now = self.world.now();
         let sidecar = self.schedule.is_behind_proxy(host, now).then_some(SIDECAR.into());
-        let (mut is_paused, mut per_packet) = (false, None);
+        let (mut is_paused, mut is_suspended, mut per_packet) = (false, false, None);
         for step in &self.schedule.steps {
             match step.action {
                 _ if !step.is_active(now) || !step.hosts.contains(&host) => {}
                 Action::Pause => is_paused = true,
+                Action::Suspend => is_suspended = true,
                 Action::Slow(time) => per_packet = per_packet.max(Some(time)),
                 _ => {}
             }
         }
-        self.world.call(host, |node, _, _| node.sidecar = sidecar);
+        self.world.call(host, |node, now, _| {
+            node.sidecar = sidecar;
+            node.set_suspended(now, is_suspended);
+        });
         let cpu = per_packet.map(|per_packet| Cpu { per_packet, per_kilobyte: Duration::ZERO });
         self.world.set_cpu(host, cpu);
-        if !is_paused {
+        if !is_paused && !is_suspended {
             self.world.release(host);
         } else if self.world.truth().of(host).condition == Condition::Up {
             self.world.freeze(host);
+        }
+    }
+
+    fn force_leave(&mut self, host: MemberIdx, other: MemberIdx, prunes: bool) {
+        let (name, at) = (self.world.observer.name(other).to_owned(), self.world.now());
+        let id = MemberId::from(name.as_str());
+        match self.command(host, |core, now| core.force_leave(now, &id, prunes)) {
+            Some(Ok(_)) => self.world.observer.process(host).removals.push((at, name)),
+            _ => self.note(host, "refuses the command"),
         }
     }
 
@@ -290,15 +336,23 @@ impl Run<'_> {
 
     /// Runs until the views agree, or until they should have. Returns their differences.
     fn settle(&mut self) -> Vec<Violation> {
-        let deadline = self.world.now() + agreement::time_limit(&self.schedule.cluster);
+        let cluster = &self.schedule.cluster;
+        let deadline = self.world.now() + agreement::time_limit(cluster);
         let mut equal = 0;
         loop {
             self.advance(self.world.now() + COMPARISON);
-            let differences = agreement::judge(self.world.now(), &self.views());
+            let (now, views) = (self.world.now(), self.views());
+            let mut differences = agreement::judge(cluster, now, &views);
             equal = if differences.is_empty() { equal + 1 } else { 0 };
             let is_settled = equal >= EQUAL_COMPARISONS && !self.has_open_work();
-            if is_settled || self.world.now() >= deadline {
-                return differences;
+            if is_settled || now >= deadline {
+                let accepted = agreement::accepted(cluster, &views);
+                let missed = leaves::find_missed(&self.world.observer.history, now, &accepted);
+                if missed.is_none() || !differences.is_empty() || now >= deadline + leaves::REAPING
+                {
+                    differences.extend(missed);
+                    return differences;
+                }
             }
         }
     }
@@ -318,9 +372,16 @@ impl Run<'_> {
             self.check_extensions(host);
             views.extend(self.command(host, |core, now| {
                 let keys = core.with_extension(now, |kv: &mut Replicator, _| kv.copies().clone());
-                View { host, members: core.members().clone(), keys: keys.unwrap_or_default() }
+                let (members, marks) = (core.members().clone(), marks_of(core, now));
+                View { host, members, marks, keys: keys.unwrap_or_default() }
             }));
         }
         views
     }
+}
+
+fn marks_of(core: &NodeCore, now: Instant) -> Marks {
+    let status = core.status(now);
+    let is_stale = core.members().is_isolated();
+    Marks { has_joined: status.joined, is_ready: status.ready, is_stale }
 }

@@ -18,6 +18,11 @@ pub(super) const DEFAULT_PAUSE: Duration = Duration::from_secs(5);
 
 pub(super) type Hosts = BTreeSet<MemberIdx>;
 
+/// Rounds to the precision of the notation.
+pub(super) fn duration(seconds: f64) -> Duration {
+    Duration::from_millis((seconds * 100.0).max(1.0) as u64 * 10)
+}
+
 /// Everything that decides a run. It is printed and parsed as one line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schedule {
@@ -30,7 +35,10 @@ pub struct Schedule {
 pub(super) struct Cluster {
     /// Decides the delays and losses of packets, and the random choices of the members.
     pub(super) seed: u64,
+    /// The number of hosts, with those that start late.
     pub(super) members: u32,
+    /// The size of each member table, if it is below the product's.
+    pub(super) max_members: Option<u32>,
     pub(super) tolerate_pause: Duration,
     /// The largest cluster in which all members ping a suspect, if it is below the product's.
     pub(super) monitors: Option<u32>,
@@ -52,7 +60,8 @@ pub(super) struct Step {
     pub(super) lasts: Option<Duration>,
     pub(super) action: Action,
     pub(super) hosts: Hosts,
-    /// The bridges that a fault of the network spares, or the receivers of requests.
+    /// The bridges that a fault of the network spares, the receivers of requests, the members that
+    /// are removed, or the hosts of an [`Arrival`].
     pub(super) others: Hosts,
 }
 
@@ -65,12 +74,28 @@ pub(super) enum Action {
     ProxyRestart(Proxy),
     /// The processes stop, as with SIGSTOP.
     Pause,
+    /// The hosts sleep. They receive nothing, and only their system clocks go on.
+    Suspend,
     /// The processes are throttled, and wait this long for each turn.
     Slow(Duration),
     /// The processes end. New ones start at the end of the step.
     Stop(Ending, Comeback),
+    /// The hosts start only now, and not with the cluster.
+    Start(Arrival),
+    /// The users of the hosts run `force-leave` for the other hosts.
+    ForceLeave {
+        prunes: bool,
+    },
     /// Work of this many bytes.
     Work(Work, u32),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Arrival {
+    /// With a new name. The other hosts of the step are its seeds, if there are any.
+    Newcomer,
+    /// With the name of the other host of the step.
+    Namesake,
 }
 
 /// A proxy that stands before its host for the whole run.
@@ -130,6 +155,7 @@ impl Cluster {
         Self {
             seed,
             members,
+            max_members: None,
             tolerate_pause: DEFAULT_PAUSE,
             zones: 0,
             is_encrypted: false,
@@ -161,6 +187,24 @@ impl Schedule {
 
     pub(super) fn has_fault_at(&self, host: MemberIdx) -> bool {
         self.steps.iter().any(|step| !step.is_work() && step.hosts.contains(&host))
+    }
+
+    /// Returns the step that starts a host, unless it starts with the cluster.
+    pub(super) fn late_start(&self, host: MemberIdx) -> Option<&Step> {
+        let mut starts = self.steps.iter().filter(|it| matches!(it.action, Action::Start(_)));
+        starts.find(|step| step.hosts.contains(&host))
+    }
+
+    /// Returns the hosts through which one host joins.
+    pub(super) fn seeds_of(&self, host: MemberIdx) -> Vec<MemberIdx> {
+        match self.late_start(host) {
+            Some(Step { action: Action::Start(Arrival::Newcomer), others, .. })
+                if !others.is_empty() =>
+            {
+                others.iter().copied().collect()
+            }
+            _ => self.join_hosts(),
+        }
     }
 
     /// Returns true if streams reach a host from the address of a proxy.
@@ -195,10 +239,27 @@ impl Step {
         matches!(self.action, Action::Work(..))
     }
 
+    /// Returns true if the processes of the hosts stand still during the step.
+    pub(super) fn is_stall(&self) -> bool {
+        matches!(self.action, Action::Pause | Action::Suspend)
+    }
+
+    /// Returns the option that the action needs for its other hosts, if the step has none.
+    pub(super) fn missing_option(&self) -> Option<&'static str> {
+        match self.action {
+            _ if !self.others.is_empty() => None,
+            Action::Work(Work::Request, _) => Some("to"),
+            Action::ForceLeave { .. } => Some("of"),
+            Action::Start(Arrival::Namesake) => Some("as"),
+            _ => None,
+        }
+    }
+
     /// Returns the effect of the step on the network.
     pub(super) fn rules(&self, cluster: &Cluster) -> Vec<Rule> {
         let (effect, direction) = match self.action {
             Action::Network(effect, direction) => (effect, direction),
+            Action::Suspend => (Effect::Drop(Protocols::Both), Direction::Each),
             Action::ProxyRestart(Proxy::Mesh) => (Effect::Reject(Protocols::Both), Direction::Each),
             Action::ProxyRestart(_) => (Effect::Reject(Protocols::Port), Direction::In),
             _ => return Vec::new(),

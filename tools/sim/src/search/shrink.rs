@@ -4,17 +4,20 @@
 //! smaller schedule gets further seeds once no change succeeds with the present one.
 
 use std::ops::Range;
+use std::time::Duration;
 
-use swim_core::MemberIdx;
+use swim_core::{MemberIdx, Time};
 
 use super::judge::violation::Kind;
 use super::outcome::Outcome;
-use super::schedule::{Action, Cluster, Hosts, Schedule, Work};
+use super::schedule::{Cluster, Hosts, Schedule, duration};
 
 /// Seeds that each smaller schedule gets, in the rounds of the search.
 const ATTEMPTS: [usize; 3] = [1, 4, 16];
 /// Simulated packets after which the search ends: a minute or two.
 const BUDGET: u64 = 5_000_000;
+/// Time without a step from which the search tries a shorter one.
+const LONG_GAP: Duration = Duration::from_secs(120);
 
 /// Returns the smallest outcome that was found with a violation of this kind.
 pub(super) fn shrink(mut best: Outcome, kind: Kind) -> Outcome {
@@ -46,19 +49,23 @@ fn smaller(schedule: &Schedule) -> Vec<Schedule> {
     let mut add = |change: &dyn Fn(&mut Schedule)| {
         let mut changed = schedule.clone();
         change(&mut changed);
-        changed.steps.retain(|step| {
-            let is_request = matches!(step.action, Action::Work(Work::Request, _));
-            !(step.hosts.is_empty() || is_request && step.others.is_empty())
-        });
+        changed.steps.retain(|step| !step.hosts.is_empty() && step.missing_option().is_none());
         if changed != *schedule && changed.members() >= 2 && !changed.join_hosts().is_empty() {
             all.push(changed);
         }
     };
+    // These come first, because a run of days uses up the budget.
+    for gap in long_gaps(schedule) {
+        for share in [0.01, 0.5] {
+            add(&|it| shorten(it, &gap, share));
+        }
+    }
     for step in (0..schedule.steps.len()).rev() {
         add(&|it| drop(it.steps.remove(step)));
     }
     let plain = Cluster::new(0, 0);
     add(&|it| it.cluster.is_encrypted = plain.is_encrypted);
+    add(&|it| it.cluster.max_members = plain.max_members);
     add(&|it| it.cluster.zones = plain.zones);
     add(&|it| it.cluster.handler_time = plain.handler_time);
     add(&|it| it.cluster.monitors = plain.monitors);
@@ -78,6 +85,26 @@ fn smaller(schedule: &Schedule) -> Vec<Schedule> {
     all
 }
 
+/// Returns the long times in which no step starts or ends.
+fn long_gaps(schedule: &Schedule) -> Vec<Range<Time>> {
+    let times = schedule.steps.iter().flat_map(|step| [Some(step.at), step.end()]).flatten();
+    let mut times: Vec<_> = times.chain([Time::ZERO]).collect();
+    times.sort_unstable();
+    let gaps = times.windows(2).map(|pair| pair[0]..pair[1]);
+    gaps.filter(|gap| gap.end - gap.start >= LONG_GAP).collect()
+}
+
+/// Keeps a share of a gap, and moves all later times.
+fn shorten(schedule: &mut Schedule, gap: &Range<Time>, share: f64) {
+    let removed = duration((gap.end - gap.start).as_secs_f64() * (1.0 - share));
+    let moved =
+        |at: Time| if at < gap.end { at } else { Time::ZERO + (at - (Time::ZERO + removed)) };
+    for step in &mut schedule.steps {
+        step.lasts = step.end().map(|end| moved(end) - moved(step.at));
+        step.at = moved(step.at);
+    }
+}
+
 /// Returns the halves of `0..len`, then the quarters, and so on down to single numbers.
 fn parts(len: u32) -> impl Iterator<Item = Range<u32>> {
     let sizes = (1..).map(move |halvings| len >> halvings).take_while(|size| *size > 0);
@@ -93,6 +120,11 @@ fn remove_hosts(schedule: &mut Schedule, removed: &Range<u32>) {
             .map(|it| if it.0 < removed.start { *it } else { MemberIdx(it.0 - count) })
             .collect();
     };
+    // A full cluster stays full.
+    let founders = removed.clone().filter(|&it| schedule.late_start(MemberIdx(it)).is_none());
+    let places = founders.count() as u32;
+    schedule.cluster.max_members =
+        schedule.cluster.max_members.map(|max| max.saturating_sub(places).max(2));
     schedule.cluster.members -= count;
     renumber(&mut schedule.cluster.without_links);
     for step in &mut schedule.steps {

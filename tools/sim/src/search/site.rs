@@ -15,7 +15,7 @@ use super::history::{History, Listing, Process, Request};
 use super::schedule::{Action, Comeback, Ending, Schedule, Work};
 use super::work::number_of;
 use crate::node::Io;
-use crate::nodes::identity::{address, name};
+use crate::nodes::identity::{address, member_at, name};
 use crate::nodes::whole::{FIRST_TIME, WholeNode, WirePacket};
 use crate::rng::SimRng;
 use crate::world::{Moment, Observer};
@@ -71,6 +71,12 @@ impl<'a> Site<'a> {
         &self.hosts[host.0 as usize].name
     }
 
+    /// Gives a host that has not started yet the name of another one.
+    pub(super) fn copy_name(&mut self, host: MemberIdx, owner: MemberIdx) {
+        self.hosts[host.0 as usize].name = self.name(owner).to_owned();
+        self.history.namesakes.insert(host);
+    }
+
     /// Creates the next process of a host.
     pub(super) fn spawn(&mut self, now: Time, host: MemberIdx, comeback: Comeback) -> WholeNode {
         let index = host.0 as usize;
@@ -90,9 +96,11 @@ impl<'a> Site<'a> {
         let stored_deaths = members.failed().map(|member| Listing {
             at: now,
             name: member.name.clone(),
+            host: member_at(member.address),
             incarnation: 0,
             state: Some(MemberState::Dead),
             reason: None,
+            by: None,
         });
         self.history.hosts[index].push(Process {
             host,
@@ -101,7 +109,10 @@ impl<'a> Site<'a> {
             started: now,
             comeback,
             ended: None,
+            began_leave: None,
             listings: stored_deaths.collect(),
+            marks: Vec::new(),
+            removals: Vec::new(),
             received: BTreeMap::new(),
             requests: Vec::new(),
             events: Vec::new(),
@@ -116,8 +127,11 @@ impl<'a> Site<'a> {
         let mut config = Config::new(name.as_str(), address(host), started);
         config.secret = Some(u128::from(self.rng.fork()).to_le_bytes());
         config.seeds =
-            self.schedule.join_hosts().iter().map(|&it| address(it).to_string()).collect();
+            self.schedule.seeds_of(host).iter().map(|&it| address(it).to_string()).collect();
         config.tolerate_pause = Some(cluster.tolerate_pause);
+        if let Some(max) = cluster.max_members {
+            config.max_members = max as usize;
+        }
         config.links = !cluster.without_links.contains(&host);
         // Requests are on in the library, and off in the program.
         config.requests =
@@ -203,9 +217,11 @@ impl Observer<WholeNode> for Site<'_> {
                 Event::Member(event) => self.process(at).listings.push(Listing {
                     at: now,
                     name: event.name.clone(),
+                    host: member_at(event.address),
                     incarnation: event.incarnation,
                     state: event.state,
                     reason: Some(event.reason),
+                    by: event.by.clone(),
                 }),
                 Event::User(event) => self.record_work(now, at, &event.payload),
                 Event::Request(request) => self.record_work(now, at, &request.payload),

@@ -9,6 +9,7 @@ use super::judge::accuracy::have_short_faults_killed;
 use super::judge::violation::Kind;
 use super::outcome::Outcome;
 use super::run::Peak;
+use super::schedule::Schedule;
 use crate::report::{Cell, Report, Table};
 
 /// Size from which a cluster counts as large.
@@ -16,11 +17,12 @@ const LARGE: u32 = 30;
 /// Number of seeds that are shown for each kind of violations.
 const SHOWN_SEEDS: usize = 5;
 
-/// A schedule with a violation. The order puts those first that shrink soonest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// A schedule with a violation.
+#[derive(Debug)]
 pub(super) struct Finding {
-    packets: u64,
+    pub(super) packets: u64,
     pub(super) seed: u64,
+    pub(super) schedule: Schedule,
 }
 
 #[derive(Debug, Default)]
@@ -46,7 +48,8 @@ impl Summary {
         self.simulated += outcome.record.history.end.since(Time::ZERO);
         self.packets += packets;
         for &kind in outcome.violations.keys() {
-            self.findings.entry(kind).or_default().push(Finding { packets, seed });
+            let finding = Finding { packets, seed, schedule: outcome.schedule.clone() };
+            self.findings.entry(kind).or_default().push(finding);
         }
         for delay in &outcome.delays {
             *self.delays.entry(delay.as_millis().div_ceil(100)).or_default() += 1;

@@ -16,8 +16,8 @@ fn kinds(outcome: &Outcome) -> Vec<Kind> {
 
 #[test]
 fn printed_schedule_parses_to_the_same() {
-    let space = Space { members: 2..=300, has_work: true };
-    for schedule in (0..1_000).map(|seed| space.schedule(seed)) {
+    let space = Space { members: 2..=300, has_work: true, has_only_absences: false };
+    for schedule in (0..1_000).flat_map(|seed| space.schedules(seed)) {
         assert_eq!(schedule.to_string().parse(), Ok(schedule));
     }
 }
@@ -35,6 +35,8 @@ fn wrong_schedule_is_rejected_with_its_cause() {
         ("members=3; 5s pause 1 out", "\"out\" is unknown"),
         ("members=3; 0s crash 1", "not started"),
         ("members=3; 5s request=9 1", "to= is missing"),
+        ("members=3; 5s force-leave 1", "of= is missing"),
+        ("members=3; 5s+1s start 1", "no length"),
         ("members=3; 5s crash 0-2", "all members stop"),
     ] {
         let error = line.parse::<Schedule>().unwrap_err();

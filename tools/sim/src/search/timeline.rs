@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use swim_core::{MemberIdx, MemberState, Time};
 
-use super::history::History;
+use super::history::{History, Marks};
 use super::judge::violation::Violation;
 use super::notation::ranges;
 use super::schedule::{Hosts, Schedule};
@@ -34,11 +34,21 @@ pub(super) fn of(schedule: &Schedule, history: &History, violation: Option<&Viol
 
     let mut changes = Vec::new();
     for process in history.processes() {
+        if violation.is_none_or(|it| it.observer == process.host) {
+            for &(at, marks) in process.marks.iter().filter(|(at, _)| *at >= first_step) {
+                changes.push(Change { text: describe(marks), at, host: process.host });
+            }
+        }
         for listing in process.listings.iter().filter(|it| it.at >= first_step) {
-            if violation.is_none_or(|it| it.subject == member_named(&listing.name)) {
+            if violation
+                .is_none_or(|it| [listing.host, member_named(&listing.name)].contains(&it.subject))
+            {
                 let state = listing.state.map_or("reaped", MemberState::as_str);
                 let reason = listing.reason.map_or("Stored".to_owned(), |it| format!("{it:?}"));
-                let text = format!("{} is {state} ({reason})", listing.name);
+                let mut text = format!("{} is {state} ({reason})", listing.name);
+                if listing.host != member_named(&listing.name) {
+                    text += &format!(" on host {}", listing.host.0);
+                }
                 changes.push(Change { text, at: listing.at, host: process.host });
             }
         }
@@ -57,6 +67,15 @@ pub(super) fn of(schedule: &Schedule, history: &History, violation: Option<&Viol
         format!("{:8.2} s  {text}\n", at.since(Time::ZERO).as_secs_f64())
     };
     lines.iter().map(line).collect()
+}
+
+fn describe(marks: Marks) -> String {
+    let readiness = match marks {
+        Marks { has_joined: false, .. } => "not joined",
+        Marks { is_ready: false, .. } => "not ready",
+        _ => "ready",
+    };
+    format!("{readiness}{}", if marks.is_stale { " and stale" } else { "" })
 }
 
 /// Returns the time, the text and the hosts of each line. The changes are sorted by time.

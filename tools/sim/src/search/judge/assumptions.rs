@@ -18,7 +18,7 @@ const ALL_MONITORS: u32 = 200;
 /// Time in which a member finds out that its port is open again, if it gets no pings.
 const REOPENING: Duration = Duration::from_secs(12);
 /// Time after a fault and the tolerated pause from which a cluster is calm again.
-const CALM: Duration = Duration::from_secs(60);
+pub(super) const CALM: Duration = Duration::from_secs(60);
 /// Largest difference between the clocks of a calm cluster.
 pub(super) const MAX_SKEW: Duration = Duration::from_millis(500);
 /// Time after which all members have joined and watch each other.
@@ -29,7 +29,9 @@ const CRASH_CHECK: Range<Duration> = Duration::from_millis(50)..Duration::from_m
 /// Returns the faults that keep a cluster from being calm within this time.
 pub(super) fn disturbances(schedule: &Schedule, time: Range<Time>) -> impl Iterator<Item = &Step> {
     schedule.steps.iter().filter(move |step| {
-        let end = step.end().or(matches!(step.action, Action::Stop(..)).then_some(step.at));
+        let is_instant =
+            matches!(step.action, Action::Stop(..) | Action::Start(_) | Action::ForceLeave { .. });
+        let end = step.end().or(is_instant.then_some(step.at));
         let calm = end.map(|end| end + schedule.cluster.tolerate_pause + CALM);
         !step.is_work() && step.at <= time.end && calm.is_none_or(|calm| time.start < calm)
     })

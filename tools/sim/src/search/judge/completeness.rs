@@ -13,7 +13,6 @@ use swim_core::{MemberIdx, MemberState, Reason, Time};
 use super::assumptions::{MAX_SKEW, only_fault};
 use super::paths::Paths;
 use super::violation::{Kind, Violation};
-use crate::nodes::identity::member_named;
 use crate::search::history::{History, Listing, Process};
 use crate::search::schedule::{Action, Ending};
 
@@ -51,8 +50,8 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Reports 
         let in_clear_majority =
             times_of(&reach, |it| 3 * (it.members - it.reached).saturating_sub(1) < it.members);
         let is_untouched = !schedule.has_fault_at(observer);
-        for Stale { name, ending, listed } in stale {
-            let subject = member_named(&name);
+        for Stale { name, host: subject, ending, listed, since } in stale {
+            let listed = since..listed.end;
             let longest_in = |spans: &[Range<Time>], start: Time| {
                 let overlap = |span: &Range<Time>| span.end.min(listed.end) - span.start.max(start);
                 spans.iter().map(overlap).max().unwrap_or_default()
@@ -117,32 +116,45 @@ fn can_have_said_alive(history: &History, observer: &Process, refutation: &Listi
 /// A time in which a member was listed as live, although no process had its name.
 struct Stale {
     name: String,
+    host: MemberIdx,
     ending: Ending,
     listed: Range<Time>,
+    /// The start of the time for the report. A revival at a known incarnation does not move it.
+    since: Time,
 }
 
 fn stale_entries(history: &History, observer: &Process) -> Vec<Stale> {
     let mut live_since = BTreeMap::new();
     let mut spans = Vec::new();
     for listing in &observer.listings {
-        if listing.state.is_some_and(MemberState::is_live) {
-            live_since.entry(&listing.name).or_insert(listing.at);
-        } else if let Some(since) = live_since.remove(&listing.name) {
-            spans.push((&listing.name, since..listing.at));
+        if listing.is_live() {
+            live_since.entry(&listing.name).or_insert(listing);
+        } else if let Some(first) = live_since.remove(&listing.name) {
+            spans.push((first, listing.at));
         }
     }
     let end = observer.ended.map_or(history.end, |(end, _)| end);
-    spans.extend(live_since.into_iter().map(|(name, since)| (name, since..end)));
+    spans.extend(live_since.into_values().map(|first| (first, end)));
 
-    let mut stale = Vec::new();
-    for (name, live) in spans {
-        let mut processes = history.named(name).peekable();
-        while let Some(&Process { ended: Some((ended, ending)), .. }) = processes.next() {
-            let restarted = processes.peek().map_or(end, |next| next.started);
-            let listed = live.start.max(ended)..live.end.min(restarted);
-            if !listed.is_empty() {
-                stale.push(Stale { name: name.clone(), ending, listed });
+    let mut stale: Vec<Stale> = Vec::new();
+    for (first, until) in spans {
+        let name = &first.name;
+        for process in history.named(name) {
+            let Some((ended, ending)) = process.ended else { continue };
+            let later = history.named(name).filter(|it| ended < it.lifetime().end);
+            let restarted = later.map(|it| it.started).min().unwrap_or(end);
+            let listed = first.at.max(ended)..until.min(restarted);
+            if listed.is_empty() {
+                continue;
             }
+            let is_known = |it: &Listing| {
+                it.at < first.at && it.name == *name && it.incarnation >= first.incarnation
+            };
+            let since = match stale.iter().rfind(|it| it.name == *name && it.since >= ended) {
+                Some(earlier) if observer.listings.iter().any(is_known) => earlier.since,
+                _ => listed.start,
+            };
+            stale.push(Stale { name: name.clone(), host: process.host, ending, listed, since });
         }
     }
     stale

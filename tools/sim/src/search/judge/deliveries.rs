@@ -67,10 +67,20 @@ fn judge_request(
         Some(Err(_)) => {
             !history.named(receiver).any(|it| are_well(paths, [sender, it], sent, bytes))
         }
-        None => sender.ended.is_some() || history.end <= at,
+        None => history.end <= at || has_ended_before_result(paths, sender, sent),
     };
     let text = format!("a request of {} to {} has the result {result:?}", observer.0, subject.0);
     (!is_right).then_some(Violation { kind: Kind::WrongResult, at, observer, subject, text })
+}
+
+/// Returns true if a process has ended before its timer of a request was sure to fire.
+fn has_ended_before_result(paths: &Paths<'_>, sender: &Process, sent: Time) -> bool {
+    let Some((end, _)) = sender.ended else { return false };
+    let stalls =
+        paths.schedule.steps.iter().filter(|it| it.is_stall() && it.hosts.contains(&sender.host));
+    let stalled =
+        stalls.map(|it| it.end().unwrap_or(end).min(end).since(it.at.max(sent))).sum::<Duration>();
+    end < sent + REQUEST_TIMEOUT + GAP + stalled
 }
 
 fn judge_event(
@@ -116,10 +126,7 @@ fn are_well(paths: &Paths<'_>, [one, other]: [&Process; 2], sent: Time, bytes: u
     };
     let lists = |observer: &Process, subject: &Process| {
         observer.host == subject.host
-            || observer.listing_of(&subject.name, sent).is_some_and(|it| {
-                it.state == Some(MemberState::Alive)
-                    && subject.incarnations.contains(&it.incarnation)
-            })
+            || observer.state_of(&subject.name, sent) == Some(MemberState::Alive)
     };
     keeps_running(one)
         && keeps_running(other)

@@ -71,7 +71,7 @@ fn time_to_replace(schedule: &Schedule, fault: &Step) -> Option<Duration> {
     match fault.action {
         Action::Stop(Ending::Leave, _) => Some(HANDOVER),
         Action::Stop(Ending::Crash, _) if is_one && !has_proxy => Some(HANDOVER),
-        Action::Stop(..) | Action::Pause => Some(silence),
+        Action::Stop(..) | Action::Pause | Action::Suspend => Some(silence),
         Action::Network(
             Effect::Drop(Protocols::Both) | Effect::Reject(Protocols::Both),
             Direction::Across | Direction::Each,

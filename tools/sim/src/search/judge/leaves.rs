@@ -1,16 +1,25 @@
-//! A process that left is never listed as dead by a member that saw it leave. With a data
-//! directory, that holds across restarts of the member. The manual assumes that nobody has missed
-//! the leave. In a calm cluster, all members see it.
+//! A leave is no death, and a death is no leave.
+//!
+//! A member that saw a process leave never lists it as dead. With a data directory, that holds across
+//! restarts of the member. In a calm cluster, all members see the leave. A member that has missed it
+//! learns of it from any running one that saw it. The removal of an ended process counts as its leave.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use swim_core::{MemberState, Time};
+use swim_core::{MemberState, Reason, Time};
 
+use super::agreement::View;
 use super::assumptions::only_fault;
-use super::paths::{GAP, Paths};
+use super::paths::Paths;
 use super::violation::{Kind, Violation};
-use crate::search::history::{History, Process};
+use crate::search::history::{History, Listing, Process};
 use crate::search::schedule::{Comeback, Ending};
+
+/// Time for which a member keeps a tombstone. It may ask about a dead member only after that.
+pub(in crate::search) const REAPING: Duration = Duration::from_secs(300);
+/// Time in which a leave spreads. A member that lists it later has not seen it itself.
+const SPREAD: Duration = Duration::from_secs(10);
 
 pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Violation> {
     let mut violations = Vec::new();
@@ -21,38 +30,81 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Viol
             left.clear();
         }
         for (listing, gone) in history.entries(process) {
-            if listing.state == Some(MemberState::Left) {
-                left.insert((gone.host, gone.started));
+            let (at, observer, subject) = (listing.at, process.host, gone.host);
+            let mut report = |kind, how| {
+                let text = format!("{} lists {} as {how}", observer.0, subject.0);
+                violations.push(Violation { kind, at, observer, subject, text });
+            };
+            if is_leave(listing) {
+                if departures(history, gone).any(|departure| departure <= at) {
+                    left.insert((gone.host, gone.started));
+                } else if !can_be_left(history, gone, at) {
+                    report(Kind::FalseLeave, "left without a leave");
+                }
             } else if listing.state == Some(MemberState::Dead)
-                && (left.contains(&(gone.host, gone.started))
-                    || has_left_calmly(paths, gone, listing.at))
-                && !can_miss_leave(paths, history, gone)
+                && (left.contains(&(gone.host, gone.started)) || has_left_calmly(paths, gone, at))
             {
-                let (at, observer, subject) = (listing.at, process.host, gone.host);
-                let text = format!("{} lists {} as dead after its leave", observer.0, subject.0);
-                violations.push(Violation {
-                    kind: Kind::DeadAfterLeave,
-                    at,
-                    observer,
-                    subject,
-                    text,
-                });
+                report(Kind::DeadAfterLeave, "dead after its leave");
             }
         }
     }
     violations
 }
 
+/// Finds a member that lists another one as dead, although one of the `views` saw that one leave.
+pub(in crate::search) fn find_missed(
+    history: &History,
+    at: Time,
+    views: &[&View],
+) -> Option<Violation> {
+    let running = || views.iter().filter_map(|view| history.running(view.host, at));
+    for view in views {
+        let dead = view.members.iter().filter(|it| it.state == MemberState::Dead);
+        for entry in dead.chain(view.members.failed()) {
+            let Some(gone) = history.named(&entry.name).max_by_key(|it| it.lifetime().end) else {
+                continue;
+            };
+            let mut peers = running().flat_map(|it| history.with_predecessors(it));
+            if let Some(peer) = peers.find(|it| has_seen_leave(history, it, gone)) {
+                let (observer, subject) = (view.host, gone.host);
+                let text = format!(
+                    "{} still lists {} as dead, although {} saw it leave",
+                    observer.0, subject.0, peer.host.0
+                );
+                return Some(Violation { kind: Kind::MissedLeave, at, observer, subject, text });
+            }
+        }
+    }
+    None
+}
+
+fn is_leave(listing: &Listing) -> bool {
+    listing.state == Some(MemberState::Left) || listing.reason == Some(Reason::Pruned)
+}
+
+/// Returns the time at which a process began its leave, and those of its removals after its end.
+fn departures<'a>(history: &'a History, gone: &'a Process) -> impl Iterator<Item = Time> {
+    let removals = history.removals(&gone.name).map(|(at, _)| at);
+    gone.began_leave.into_iter().chain(removals.filter(|at| *at >= gone.lifetime().end))
+}
+
+/// Returns true if somebody has removed the name since the start of a process, or a later process of
+/// that name has left.
+fn can_be_left(history: &History, listed: &Process, now: Time) -> bool {
+    let leaves = history.named(&listed.name).filter_map(|it| it.began_leave);
+    let mut causes = history.removals(&listed.name).map(|(at, _)| at).chain(leaves);
+    causes.any(|at| (listed.started..=now).contains(&at))
+}
+
+fn has_seen_leave(history: &History, peer: &Process, gone: &Process) -> bool {
+    let is_prompt = |at: Time| departures(history, gone).any(|it| (it..it + SPREAD).contains(&at));
+    history.entries(peer).any(|(listing, subject)| {
+        std::ptr::eq(subject, gone) && is_leave(listing) && is_prompt(listing.at)
+    })
+}
+
 /// Returns true if the leave of a process was the only fault until `now`.
 fn has_left_calmly(paths: &Paths<'_>, gone: &Process, now: Time) -> bool {
     matches!(gone.ended, Some((end, Ending::Leave))
         if end <= now && only_fault(paths.schedule, end..now).is_some())
-}
-
-/// Returns true if some process was apart from another one during its leave.
-fn can_miss_leave(paths: &Paths<'_>, history: &History, gone: &Process) -> bool {
-    let Some((end, _)) = gone.ended else { return false };
-    let leave = Time::ZERO + end.since(Time::ZERO + GAP)..end + GAP;
-    let mut others = history.processes().filter(|it| it.is_running(end));
-    others.any(|it| !paths.can_carry(it.host, gone.host, leave.clone(), false))
 }

@@ -12,6 +12,9 @@ pub(super) mod deliveries;
 pub(super) mod leader;
 pub(super) mod leaves;
 pub(super) mod paths;
+pub(super) mod rejections;
+pub(super) mod revivals;
+pub(super) mod standing;
 #[cfg(test)]
 mod tests;
 pub(super) mod violation;

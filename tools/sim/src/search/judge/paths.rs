@@ -91,7 +91,7 @@ impl<'a> Paths<'a> {
     }
 
     pub(super) fn is_stalled(&self, host: MemberIdx, at: Time) -> bool {
-        let mut pauses = self.schedule.steps.iter().filter(|it| it.action == Action::Pause);
+        let mut pauses = self.schedule.steps.iter().filter(|it| it.is_stall());
         pauses.any(|it| it.is_active(at) && it.hosts.contains(&host))
     }
 

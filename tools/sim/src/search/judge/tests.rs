@@ -23,7 +23,10 @@ fn process(host: u32, started: u64, comeback: Comeback) -> Process {
         started: second(started),
         comeback,
         ended: None,
+        began_leave: None,
         listings: Vec::new(),
+        marks: Vec::new(),
+        removals: Vec::new(),
         received: Default::default(),
         requests: Vec::new(),
         events: Vec::new(),
@@ -33,7 +36,19 @@ fn process(host: u32, started: u64, comeback: Comeback) -> Process {
 /// An entry about the first process of host 1.
 fn listing(at: u64, state: MemberState) -> Listing {
     let (name, reason) = (name(MemberIdx(1)), Some(Reason::Crashed));
-    Listing { at: second(at), name, incarnation: 1, state: Some(state), reason }
+    Listing {
+        at: second(at),
+        name,
+        host: MemberIdx(1),
+        incarnation: 1,
+        state: Some(state),
+        reason,
+        by: None,
+    }
+}
+
+fn about(host: u32, at: u64, state: MemberState) -> Listing {
+    Listing { name: name(MemberIdx(host)), host: MemberIdx(host), ..listing(at, state) }
 }
 
 /// Four hosts, of which 0 lists 1 in this state from this second on.
@@ -47,7 +62,7 @@ fn history(at: u64, state: MemberState) -> History {
 fn formed() -> History {
     let mut history = history(0, Alive);
     for process in history.hosts.iter_mut().flatten() {
-        let alive = |host| Listing { name: name(MemberIdx(host)), ..listing(0, Alive) };
+        let alive = |host| about(host, 0, Alive);
         process.listings = (0..4).map(alive).collect();
     }
     history
@@ -131,6 +146,7 @@ fn time_for_a_report_follows_the_faults() {
 fn only_a_data_directory_remembers_a_leave() {
     let found = [Comeback::Stored, Comeback::Fresh].map(|comeback| {
         let mut history = history(20, Left);
+        history.hosts[1][0].began_leave = Some(second(20));
         let listings = vec![listing(40, Dead)];
         history.hosts[0].push(Process { listings, ..process(0, 30, comeback) });
         kinds(&leaves::judge(&Paths::new(&schedule("20s leave 1")), &history))

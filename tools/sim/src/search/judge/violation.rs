@@ -9,8 +9,22 @@ pub(in crate::search) enum Kind {
     FalseDeath,
     /// A failed member stayed in a list for too long.
     LateReport,
+    /// A process that had ended long ago became live in a list.
+    Revival,
     /// A member was listed as dead after it had left.
     DeadAfterLeave,
+    /// A member stayed listed as dead, although a running one had seen it leave.
+    MissedLeave,
+    /// A member was listed as left, although it had neither left nor been removed.
+    FalseLeave,
+    /// An agent that its cluster rejects stayed ready, or did not mark its answers as stale.
+    HiddenRejection,
+    /// An agent was not ready and gave stale answers, although its cluster accepts it.
+    FalseRejection,
+    /// A rejected agent changed a record of a member that rejects it.
+    ChangeByRejected,
+    /// A rejected agent learned of a member from those that reject it.
+    LeakedList,
     /// The lists of members differ after the last fault.
     ListsDiffer,
     /// The keys differ after the last fault.
