@@ -89,8 +89,7 @@ class Injector:
 
     def _restart(self, machine: Machine, fault: Fault) -> None:
         at = self._recorder.now()
-        # An older release may store no results.
-        before = own_statuses(machine) if machine.agent.program == self._new_program else None
+        before = own_statuses(machine)
         if fault.kind == "upgrade":
             machine.agent.program = self._new_program
         machine.restart(fault)

@@ -173,10 +173,10 @@ class Removals(unittest.TestCase):
     def test_stop_without_a_leave_is_not_evident(self) -> None:
         self.assertEqual(self.kinds(self.restart("a", until=60), answer(18, WEB_A, WEB_B)), set())
 
-    def test_old_release_promises_nothing(self) -> None:
+    def test_later_upgrade_excuses_nothing(self) -> None:
         history = (self.restart("c"), answer(13, WEB_B), Handled(13, "c", "a", "member-failed"))
-        self.assertEqual(self.kinds(*history), {"false member-failed", *self.REMOVED})
-        self.assertEqual(self.kinds(*history, Down(50, 51, "c", "upgrade", 50, 51)), set())
+        upgrade = Down(50, 51, "c", "upgrade", 50, 51)
+        self.assertEqual(self.kinds(*history, upgrade), {"false member-failed", *self.REMOVED})
 
 
 class WholeHistory(unittest.TestCase):

@@ -47,10 +47,6 @@ class Facts:
         """Whether the agent has stopped in order and without a leave."""
         return down.kind != "crash" and down.agent in self.plan.without_leave
 
-    def is_old_release(self, agent: str, at: float) -> bool:
-        upgrades = (it for it in self.downs if (it.agent, it.kind) == (agent, "upgrade"))
-        return any(at <= it.started for it in upgrades)
-
     def _down(self, agent: str) -> Spans:
         """A start is complete only when the agent could read its data directory."""
         down = Spans((it.at, it.until) for it in self.downs if it.agent == agent)

@@ -6,8 +6,6 @@
 - Around a restart, clients get each healthy instance of the other members, or an error. Only a
   stale answer for one service may be partial, and it is never empty.
 - A stopping agent still answers with those instances and with its own, or with an error.
-
-An agent that waits for its upgrade promises none of this.
 """
 
 from __future__ import annotations
@@ -81,7 +79,7 @@ def _unconnected(facts: Facts, agent: str) -> Spans:
 
 
 def _check_handler(facts: Facts, pair: Pair, event: Handled) -> Iterator[Violation]:
-    if event.event == "member-join" or facts.is_old_release(event.agent, event.at):
+    if event.event == "member-join":
         return
     allowed = pair.left if event.event == "member-leave" else pair.failed
     if event.instance:
@@ -118,8 +116,6 @@ def _check_clients(
     for result in results:
         time = (result.at, result.until)
         if not restarting.overlaps(*time) or removed.overlaps(*time):
-            continue
-        if facts.is_old_release(observer, result.at):
             continue
         if isinstance(result, Answer) and result.ports:
             has_restarted = any(it.agent == observer and it.gone < time[1] for it in facts.downs)
