@@ -146,11 +146,17 @@ impl Run<'_> {
     }
 
     fn sample_marks(&mut self) {
+        const HEALTHY: Marks = Marks { has_joined: true, is_ready: true, is_stale: false };
         for host in self.schedule.cluster.hosts() {
-            if !self.world.truth().is_healthy(host) {
+            let Some(core) = self.world.node(host).map(WholeNode::core) else { continue };
+            // The whole status is costly, and most samples do not need it.
+            let marks = if core.is_ready() && !core.members().is_isolated() {
+                HEALTHY
+            } else if self.world.truth().is_healthy(host) {
+                self.command(host, |core, now| marks_of(core, now)).expect("the member runs")
+            } else {
                 continue;
-            }
-            let Some(marks) = self.command(host, |core, now| marks_of(core, now)) else { continue };
+            };
             let now = self.world.now();
             let recorded = &mut self.world.observer.process(host).marks;
             if recorded.last().is_none_or(|(_, last)| *last != marks) {

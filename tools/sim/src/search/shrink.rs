@@ -50,7 +50,7 @@ fn smaller(schedule: &Schedule) -> Vec<Schedule> {
         let mut changed = schedule.clone();
         change(&mut changed);
         changed.steps.retain(|step| !step.hosts.is_empty() && step.missing_option().is_none());
-        if changed != *schedule && changed.members() >= 2 && !changed.join_hosts().is_empty() {
+        if changed != *schedule && can_form(&changed) {
             all.push(changed);
         }
     };
@@ -83,6 +83,14 @@ fn smaller(schedule: &Schedule) -> Vec<Schedule> {
         }
     }
     all
+}
+
+/// Returns true if the hosts that start together fit into one cluster. A race for the last place
+/// would be another cause than the one that was found.
+fn can_form(schedule: &Schedule) -> bool {
+    let founders = schedule.cluster.hosts().filter(|&it| schedule.late_start(it).is_none()).count();
+    let max = schedule.cluster.max_members.unwrap_or(u32::MAX);
+    (2..=max).contains(&(founders as u32)) && !schedule.join_hosts().is_empty()
 }
 
 /// Returns the long times in which no step starts or ends.

@@ -1,5 +1,7 @@
 //! The search on real members.
 
+use swim_core::Time;
+
 use super::generator::Space;
 use super::judge::violation::Kind;
 use super::outcome::Outcome;
@@ -81,4 +83,21 @@ fn tables_fill_with_the_cluster() {
         peaks.iter().find(|peak| peak.table == "members").unwrap().entries
     };
     assert_eq!(["members=2", "members=7"].map(entries), [2, 7]);
+}
+
+#[test]
+fn suspension_stops_the_timers_of_a_host() {
+    // Host 0 has the tombstone of 1 for five minutes of its monotonic clock.
+    let is_reaped = ["pause", "suspend"].map(|sleep| {
+        let outcome = outcome(&format!("members=3; 5s leave 1; 10s+310s {sleep} 0"));
+        outcome.record.history.hosts[0][0].listings.iter().any(|it| it.state.is_none())
+    });
+    assert_eq!(is_reaped, [true, false]);
+}
+
+#[test]
+fn long_absence_shrinks_to_a_short_one() {
+    let found = outcome("members=2; 5s+2000s pause 1; 2010s drop=all 0");
+    let shrunk = shrink(found, Kind::ListsDiffer).schedule;
+    assert!(shrunk.steps.iter().all(|step| step.at < Time(120_000_000)), "{shrunk}");
 }

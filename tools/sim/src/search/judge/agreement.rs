@@ -58,7 +58,8 @@ pub(in crate::search) fn judge(cluster: &Cluster, at: Time, views: &[View]) -> V
         }
     }
     let accepted = accepted(cluster, views);
-    for view in accepted.iter().filter(|it| accepted.len() > 1 && it.marks.is_stale) {
+    let is_healthy = |view: &View| accepted.len() > 1 && rejections(cluster, view, views) < 2;
+    for view in accepted.iter().filter(|it| it.marks.is_stale && is_healthy(it)) {
         let (kind, host) = (Kind::FalseRejection, view.host);
         let text = format!("{} stays stale, although it is not rejected", host.0);
         violations.push(Violation { kind, at, observer: host, subject: host, text });
@@ -73,8 +74,12 @@ pub(in crate::search) fn accepted<'a>(cluster: &Cluster, views: &'a [View]) -> V
 }
 
 fn is_accepted(cluster: &Cluster, agent: &View, views: &[View]) -> bool {
-    let rejecting = views.iter().filter(|it| is_rejecting(cluster, it, agent, views)).count();
+    let rejecting = rejections(cluster, agent, views);
     rejecting == 0 || rejecting < peers(cluster, agent, views).count() - 1
+}
+
+fn rejections(cluster: &Cluster, agent: &View, views: &[View]) -> usize {
+    views.iter().filter(|it| is_rejecting(cluster, it, agent, views)).count()
 }
 
 fn is_rejecting(cluster: &Cluster, member: &View, agent: &View, views: &[View]) -> bool {

@@ -1,14 +1,15 @@
 //! The judge on histories with planted mistakes.
 
-use swim_core::MemberState::{Alive, Dead, Left};
+use swim_core::MemberState::{Alive, Dead, Left, Suspect};
 use swim_core::{MemberIdx, MemberState, Reason, Time};
 use swim_node::RequestError;
 
 use super::paths::Paths;
+use super::rejections::Rejections;
 use super::violation::{Kind, Violation};
-use super::{accuracy, closed_ports, completeness, deliveries, leader, leaves};
+use super::{accuracy, closed_ports, completeness, deliveries, leader, leaves, revivals, standing};
 use crate::nodes::identity::name;
-use crate::search::history::{History, Listing, Process, Request, SentEvent};
+use crate::search::history::{History, Listing, Marks, Process, Request, SentEvent};
 use crate::search::schedule::{Comeback, Ending, Schedule};
 
 fn second(second: u64) -> Time {
@@ -287,4 +288,105 @@ fn leave_in_a_calm_cluster_is_no_death() {
     history.hosts[1][0].ended = Some((second(20), Ending::Leave));
     let found = leaves::judge(&Paths::new(&schedule("20s leave 1")), &history);
     assert_eq!(kinds(&found), [Kind::DeadAfterLeave]);
+}
+
+#[test]
+fn process_of_long_ago_must_not_return() {
+    let found = [(Dead, 90), (Dead, 91), (Suspect, 91)].map(|(before, at)| {
+        let mut history = history(26, before);
+        history.hosts[1][0].ended = Some((second(20), Ending::Crash));
+        history.hosts[0][0].listings.push(listing(at, Alive));
+        kinds(&revivals::judge(&schedule("20s crash 1").cluster, &history))
+    });
+    assert_eq!(found, [vec![], vec![Kind::Revival], vec![]]);
+}
+
+#[test]
+fn revival_gives_a_report_no_more_time() {
+    let found = [1, 2].map(|incarnation| {
+        let mut history = history(30, Dead);
+        let revival =
+            [(60, Alive), (70, Dead)].map(|(at, it)| Listing { incarnation, ..listing(at, it) });
+        history.hosts[0][0].listings.extend(revival);
+        is_late("20s power-off 1; 20s+1s pause 2", history)
+    });
+    assert_eq!(found, [true, false]);
+}
+
+#[test]
+fn absent_host_excuses_no_other_observer() {
+    let mut history = history(20, Left);
+    history.hosts[1][0].began_leave = Some(second(20));
+    history.hosts[1][0].ended = Some((second(21), Ending::Leave));
+    history.hosts[0][0].listings.push(listing(100, Dead));
+    history.hosts[2][0].listings.push(listing(100, Dead));
+    let found = leaves::judge(&Paths::new(&schedule("10s+80s drop=all 2; 20s leave 1")), &history);
+    assert_eq!(Vec::from_iter(found.iter().map(|it| it.observer)), [MemberIdx(0)]);
+}
+
+#[test]
+fn only_a_removal_makes_a_crash_a_leave() {
+    let found = [None, Some(25)].map(|removal| {
+        let mut history = history(30, Left);
+        history.hosts[1][0].ended = Some((second(20), Ending::Crash));
+        history.hosts[2][0].removals.extend(removal.map(|at| (second(at), name(MemberIdx(1)))));
+        kinds(&leaves::judge(&Paths::new(&schedule("20s crash 1")), &history))
+    });
+    assert_eq!(found, [vec![Kind::FalseLeave], vec![]]);
+}
+
+const READY: Marks = Marks { has_joined: true, is_ready: true, is_stale: false };
+const OUTSIDE: Marks = Marks { has_joined: true, is_ready: false, is_stale: true };
+
+/// Judges a full cluster in which 3 takes the place of 1. Host 1 returns at 60 s.
+fn after_replacement(change: impl FnOnce(&mut History)) -> Vec<Kind> {
+    let schedule: Schedule =
+        "members=4 max-members=3; 20s+40s pause 1; 30s start 3".parse().unwrap();
+    let mut history = formed();
+    for process in history.hosts.iter_mut().flatten() {
+        process.listings.pop();
+        process.marks.push((second(1), READY));
+    }
+    for host in [0, 2] {
+        history.hosts[host][0].listings.extend([listing(26, Dead), about(3, 30, Alive)]);
+    }
+    let listings = vec![about(0, 30, Alive), about(2, 30, Alive)];
+    history.hosts[3][0] = Process { listings, ..process(3, 30, Comeback::Fresh) };
+    history.hosts[1][0].marks.push((second(90), OUTSIDE));
+    change(&mut history);
+    let rejections = Rejections::of(&schedule.cluster, &history);
+    kinds(&standing::judge(&Paths::new(&schedule), &history, &rejections))
+}
+
+#[test]
+fn rejected_agent_must_show_it_in_time() {
+    assert_eq!(after_replacement(|_| {}), []);
+    for marks in [(second(91), OUTSIDE), (second(70), Marks { is_stale: true, ..READY })] {
+        let found = after_replacement(|history| history.hosts[1][0].marks[1] = marks);
+        assert_eq!(found, [Kind::HiddenRejection], "{marks:?}");
+    }
+}
+
+#[test]
+fn accepted_agent_must_show_no_rejection() {
+    let found = after_replacement(|history| history.hosts[2][0].marks.push((second(70), OUTSIDE)));
+    assert_eq!(found, [Kind::FalseRejection]);
+}
+
+#[test]
+fn rejected_agent_must_remove_nobody() {
+    let found = [1, 3].map(|remover: usize| {
+        after_replacement(|history| {
+            history.hosts[remover][0].removals.push((second(70), name(MemberIdx(2))));
+            let removal = Listing { reason: Some(Reason::Removed), ..about(2, 71, Left) };
+            history.hosts[0][0].listings.extend([removal, about(2, 71, Alive)]);
+        })
+    });
+    assert_eq!(found, [vec![Kind::ChangeByRejected], vec![]]);
+}
+
+#[test]
+fn rejected_agent_must_learn_of_nobody() {
+    let found = after_replacement(|history| history.hosts[1][0].listings.push(about(3, 61, Alive)));
+    assert_eq!(found, [Kind::LeakedList]);
 }
