@@ -52,6 +52,7 @@ pub(crate) enum Event {
         is_stale: bool,
     },
     Live(BTreeSet<Member>),
+    Suspects(BTreeSet<Member>),
     Died(Member, Reason),
 }
 
@@ -92,6 +93,23 @@ impl History {
 
     pub(crate) fn is_running(&self, member: Member, at: Millis) -> bool {
         self.before(member, at).next().is_some()
+    }
+
+    /// Returns true if the observer lists the member as alive or as a suspect.
+    pub(crate) fn is_live(&self, [member, observer]: [Member; 2], at: Millis) -> bool {
+        let is_live = self.before(observer, at).find_map(|record| match &record.event {
+            Event::Live(live) => Some(live.contains(&member)),
+            _ => None,
+        });
+        is_live == Some(true)
+    }
+
+    pub(crate) fn is_alive(&self, pair @ [member, observer]: [Member; 2], at: Millis) -> bool {
+        let is_suspect = self.before(observer, at).find_map(|record| match &record.event {
+            Event::Suspects(suspects) => Some(suspects.contains(&member)),
+            _ => None,
+        });
+        self.is_live(pair, at) && is_suspect == Some(false)
     }
 
     /// Returns the faults in this time, and those from which members may still be recovering.

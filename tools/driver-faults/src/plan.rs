@@ -71,6 +71,14 @@ impl Fault {
     pub(crate) fn touches(&self, member: Member) -> bool {
         self.member == member || matches!(self.kind, Kind::Cut { peer, .. } if peer == member)
     }
+
+    /// Returns true if it leaves no direct path between these members.
+    pub(crate) fn separates(&self, pair: [Member; 2]) -> bool {
+        match self.kind {
+            Kind::Cut { .. } => pair.iter().all(|member| self.touches(*member)),
+            kind => kind.is_outage() && pair.contains(&self.member),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,22 +5,24 @@ use std::collections::BTreeSet;
 use crate::history::{Event, History, RECOVERY, Record, Violation};
 use crate::plan::{ACTIVE, END, Member, Millis, SECOND};
 
-/// A member may look silent for so much longer than its outage lasts: a probe and its round trip.
-const PROBE: Millis = SECOND;
+/// A report can come so much before the end of the tolerated pause.
+const EARLY: Millis = 250;
+/// Two outages count as one if their gap is shorter.
+const GAP: Millis = 2 * SECOND;
 
 /// Returns true if one of these members was stopped shortly before, or had outages that join into
 /// the tolerated pause.
 fn may_look_dead(history: &History, pair: [Member; 2], at: Millis) -> bool {
-    let faults = history.plan.faults.iter().filter(|it| it.kind.is_outage() && it.time.start <= at);
-    let mut outages: Vec<_> = faults.filter(|it| pair.iter().any(|one| it.touches(*one))).collect();
+    let faults = history.plan.faults.iter().filter(|it| it.time.start <= at);
+    let mut outages: Vec<_> = faults.filter(|it| it.separates(pair)).collect();
     outages.sort_by_key(|fault| fault.time.start);
     let mut silence = 0..0;
     outages.into_iter().any(|fault| {
-        if fault.time.start > silence.end + PROBE {
+        if fault.time.start >= silence.end + GAP {
             silence.start = fault.time.start;
         }
         silence.end = silence.end.max(at.min(fault.time.end));
-        let is_long = silence.end - silence.start + PROBE >= history.plan.tolerate_pause;
+        let is_long = silence.end - silence.start + EARLY >= history.plan.tolerate_pause;
         let has_stopped = fault.kind.is_stop() && fault.member == pair[0];
         (is_long || has_stopped) && at < silence.end + RECOVERY
     })

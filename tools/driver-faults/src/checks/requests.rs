@@ -1,19 +1,28 @@
 //! A request runs at most once, has the right answer, and succeeds in time if its path allows it.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use swim_cluster::{Request, RequestError};
 
 use super::load::Load;
 use crate::history::{Event, History, Record, Violation};
 use crate::payload::Payload;
-use crate::plan::{Kind, Member, Millis};
+use crate::plan::{Kind, Member, Millis, SECOND};
 
 const TIMEOUT: Millis = Request::TIMEOUT.as_millis() as Millis;
 /// Allowance for the pauses between the streams of a node.
 const SLACK: Millis = 250;
 /// Number of delays for a request and its answer, each with a handshake and a validation.
 const TRIPS: Millis = 10;
+
+/// Returns true if both list each other as alive, and have had a path from 2 s before the request.
+fn are_well(history: &History, pair @ [one, other]: [Member; 2], time: &Range<Millis>) -> bool {
+    let mut outages = history.faults(time).filter(|it| it.separates(pair));
+    history.is_alive([one, other], time.start)
+        && history.is_alive([other, one], time.start)
+        && outages.all(|it| it.time.end + 2 * SECOND <= time.start)
+}
 
 pub(super) fn check(history: &History, load: &Load<'_>, found: &mut Vec<Violation>) {
     let (mut runs, mut answers) = (BTreeMap::<u32, Vec<_>>::new(), BTreeMap::new());
@@ -73,7 +82,8 @@ pub(super) fn check(history: &History, load: &Load<'_>, found: &mut Vec<Violatio
         }
         let transfer = load.transfer_time(&pair, &time);
         let needed = call.work + TRIPS * load.delay(&pair, &time) + transfer + SLACK;
-        let has_path = !faults.iter().copied().any(Kind::is_outage) && needed <= TIMEOUT;
+        let has_outage = faults.iter().copied().any(Kind::is_outage);
+        let has_path = (!has_outage || are_well(history, pair, &time)) && needed <= TIMEOUT;
         match result {
             Err(error) if has_path => violate("failed request", format!("gave {error:?}")),
             Ok(_) if faults.is_empty() && end - at > needed => {

@@ -37,7 +37,43 @@ pub(super) fn check(history: &History, load: &Load<'_>, found: &mut Vec<Violatio
             if at >= ACTIVE.start && history.faults_on(&[observer], &(at..at)).next().is_none() {
                 check_answer(history, load, answer, at, found);
             }
+            if index > 0 && at >= answer.at + SECOND {
+                check_change(history, answers[index - 1], answer, found);
+            }
         }
+    }
+}
+
+/// Under any fault, a healthy instance is listed for exactly as long as its member is live.
+fn check_change(history: &History, before: &Record, answer: &Record, found: &mut Vec<Violation>) {
+    let (Event::Instances { healthy: former, .. }, Event::Instances { healthy, is_stale, .. }) =
+        (&before.event, &answer.event)
+    else {
+        return;
+    };
+    let (observer, time) = (answer.member, answer.at..answer.at + SECOND);
+    if *is_stale || !history.before(observer, time.end).any(|it| it.at <= before.at) {
+        return;
+    }
+    for &member in former.union(healthy) {
+        let is_live = [time.start, time.end].map(|at| history.is_live([member, observer], at));
+        // A member's earlier failure or restart may arrive only now.
+        let was_ever_out = || {
+            let mut own = history.records.iter().filter(|it| it.member == member);
+            own.any(|it| {
+                let is_out =
+                    matches!(it.event, Event::Stopped | Event::Reported { is_healthy: false });
+                is_out && it.at <= time.start
+            })
+        };
+        let kind = match (healthy.contains(&member), is_live) {
+            (true, [false, false]) => "failed instance stays",
+            (false, [true, true]) if !was_ever_out() => "healthy instance missing",
+            _ => continue,
+        };
+        let text =
+            format!("the answer of n{observer} is {healthy:?}, against its list for n{member}");
+        found.push(Violation { kind, time: time.clone(), members: vec![member, observer], text });
     }
 }
 

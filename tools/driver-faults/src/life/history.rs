@@ -1,7 +1,7 @@
 //! What clients and operators have seen of each process.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 
 use swim_cluster::swim_transport::Traffic;
 
@@ -55,6 +55,8 @@ pub(super) struct List {
     pub(super) live: Members,
     pub(super) dead: Members,
     pub(super) left: Members,
+    /// The address and the incarnation of each, which identify its process.
+    pub(super) records: BTreeMap<Member, (SocketAddr, u64)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,6 +67,7 @@ pub(super) struct Sample {
     /// The lines of `swim info`.
     pub(super) awaited: Members,
     pub(super) missing: Members,
+    pub(super) is_ready: bool,
 }
 
 impl Sample {
@@ -90,6 +93,10 @@ impl Sample {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Log {
+    /// The incarnation with which the process has started.
+    pub(super) incarnation: u64,
+    /// The times at which `swim force-leave` has succeeded, each with the member.
+    pub(super) removals: Vec<(Millis, Member)>,
     /// The list at the start, and after each change.
     pub(super) lists: Vec<(Millis, List)>,
     /// The last one is from just before the stop.

@@ -7,6 +7,7 @@ use std::ops::Range;
 use crate::plan::{Member, Millis};
 
 pub(super) type Members = BTreeSet<Member>;
+pub(super) type Host = usize;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ending {
@@ -23,6 +24,8 @@ pub(super) enum Ending {
 #[derive(Debug, Clone)]
 pub(super) struct Life {
     pub(super) member: Member,
+    /// The same number as `member`, unless the agent has taken over the name of another host.
+    pub(super) host: Host,
     pub(super) address: SocketAddr,
     /// Both clusters have the same name, key and network. Only their seeds differ.
     pub(super) is_in_second_cluster: bool,
@@ -41,17 +44,44 @@ impl Life {
     }
 }
 
-/// Separates some members from all others.
+/// Separates some hosts from all others.
 #[derive(Debug, Clone)]
 pub(super) struct Cut {
-    pub(super) side: Members,
+    pub(super) side: BTreeSet<Host>,
     pub(super) time: Range<Millis>,
 }
 
 impl Cut {
-    fn separates(&self, one: Member, other: Member) -> bool {
-        self.side.contains(&one) != self.side.contains(&other)
+    fn separates(&self, one: &Life, other: &Life) -> bool {
+        self.side.contains(&one.host) != self.side.contains(&other.host)
     }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SleepKind {
+    /// As after SIGSTOP. The host still accepts streams, and buffers what arrives.
+    Frozen,
+    /// As in a paused virtual machine. The host is silent, and both of its clocks jump afterwards.
+    Paused,
+    /// As in a laptop. The host is silent, and only its system clock jumps afterwards.
+    Suspended,
+}
+
+/// The process on a host runs no task and no timer. It neither starts nor ends meanwhile.
+#[derive(Debug, Clone)]
+pub(super) struct Sleep {
+    pub(super) host: Host,
+    pub(super) kind: SleepKind,
+    pub(super) time: Range<Millis>,
+}
+
+/// An operator runs `swim force-leave`.
+#[derive(Debug, Clone)]
+pub(super) struct Removal {
+    /// The host on which the command runs.
+    pub(super) host: Host,
+    pub(super) member: Member,
+    pub(super) at: Millis,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -62,27 +92,50 @@ pub(super) struct Plan {
     pub(super) failed_retention: Millis,
     /// The time that a packet takes.
     pub(super) delay: Millis,
+    pub(super) max_members: Option<usize>,
     /// In the order of their starts.
     pub(super) lives: Vec<Life>,
     pub(super) cuts: Vec<Cut>,
+    pub(super) sleeps: Vec<Sleep>,
+    pub(super) removals: Vec<Removal>,
     pub(super) end: Millis,
 }
 
 impl Plan {
-    /// Returns the times at which a process or a cut begins or ends.
+    /// Returns the times at which something begins or ends, and those of the commands.
     pub(super) fn changes(&self) -> BTreeSet<Millis> {
         let times = self.lives.iter().map(|it| &it.time).chain(self.cuts.iter().map(|it| &it.time));
-        times.flat_map(|time| [time.start, time.end]).collect()
+        let times = times.chain(self.sleeps.iter().map(|it| &it.time));
+        let commands = self.removals.iter().map(|it| it.at);
+        times.flat_map(|time| [time.start, time.end]).chain(commands).collect()
     }
 
-    pub(super) fn is_cut(&self, one: Member, other: Member, now: Millis) -> bool {
+    pub(super) fn sleeps_of(&self, life: &Life) -> impl Iterator<Item = &Sleep> {
+        self.sleeps.iter().filter(|it| it.host == life.host && life.time.contains(&it.time.start))
+    }
+
+    pub(super) fn sleep_at(&self, life: &Life, now: Millis) -> Option<&Sleep> {
+        self.sleeps_of(life).find(|it| it.time.contains(&now))
+    }
+
+    pub(super) fn is_cut(&self, one: &Life, other: &Life, now: Millis) -> bool {
         self.cuts.iter().any(|it| it.time.contains(&now) && it.separates(one, other))
     }
 
-    /// Returns the time since which both processes have run without a cut between them.
+    /// Returns true if the host with this address neither accepts nor refuses a connection.
+    pub(super) fn is_silent(&self, address: SocketAddr, now: Millis) -> bool {
+        let last = self.lives.iter().rfind(|it| it.address == address && it.time.start <= now);
+        last.is_some_and(|life| {
+            life.ending == Ending::PowerOff && life.time.end <= now
+                || self.sleep_at(life, now).is_some_and(|it| it.kind != SleepKind::Frozen)
+        })
+    }
+
+    /// Returns the time since which both processes have run without a sleep or a cut between them.
     pub(super) fn linked_since(&self, one: &Life, other: &Life, now: Millis) -> Option<Millis> {
-        let cuts = self.cuts.iter().filter(|it| it.separates(one.member, other.member));
-        let repairs = cuts.filter(|it| it.time.start < now).map(|it| it.time.end);
+        let cuts = self.cuts.iter().filter(|it| it.separates(one, other)).map(|it| &it.time);
+        let sleeps = self.sleeps_of(one).chain(self.sleeps_of(other)).map(|it| &it.time);
+        let repairs = cuts.chain(sleeps).filter(|time| time.start < now).map(|time| time.end);
         let since = repairs.fold(one.time.start.max(other.time.start), Millis::max);
         (since <= now && now <= one.time.end.min(other.time.end)).then_some(since)
     }

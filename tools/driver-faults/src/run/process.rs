@@ -7,7 +7,7 @@ use std::time::Duration;
 use swim_catalog::{Catalog, Check, Service};
 use swim_cluster::kv::{KvError, Snapshot};
 use swim_cluster::swim_transport::{Faults, Faulty, Network};
-use swim_cluster::{Decline, EventItem, EventKind, EventStream, Node, Options};
+use swim_cluster::{Decline, EventItem, EventKind, EventStream, MemberState, Node, Options};
 use tokio::time::{Instant, sleep};
 
 use super::address;
@@ -56,7 +56,7 @@ pub(super) struct Process {
     keys: Keys,
     /// The views as they were recorded last.
     copies: Vec<Option<(u64, Option<u32>)>>,
-    views: [Option<Event>; 3],
+    views: [Option<Event>; 4],
 }
 
 fn number(name: &str) -> Member {
@@ -220,10 +220,12 @@ impl Process {
         let (healthy, count, is_stale) = (healthy.collect(), summary.instances, summary.stale);
         let live = members.iter().filter(|it| it.state.is_live());
         let live: BTreeSet<_> = live.map(|it| number(&it.name)).collect();
+        let suspects = members.iter().filter(|it| it.state == MemberState::Suspect);
         let views = [
             summary.synced.then_some(Event::Synced),
             Some(Event::Instances { healthy, count, is_stale }),
             Some(Event::Live(live)),
+            Some(Event::Suspects(suspects.map(|it| number(&it.name)).collect())),
         ];
         for (view, former) in views.iter().zip(&self.views) {
             if let Some(event) = view.as_ref().filter(|_| view != former) {

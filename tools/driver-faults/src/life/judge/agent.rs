@@ -1,7 +1,7 @@
 //! Facts about one process at one time, from the plan and from the member lists.
 
 use crate::life::history::{History, List, Log, Sample};
-use crate::life::plan::{Life, Members, Plan};
+use crate::life::plan::{Ending, Life, Members, Plan};
 use crate::plan::{Member, Millis};
 
 #[derive(Clone, Copy)]
@@ -10,7 +10,7 @@ pub(super) struct Agent<'a> {
     pub(super) plan: &'a Plan,
     pub(super) index: usize,
     pub(super) life: &'a Life,
-    log: &'a Log,
+    pub(super) log: &'a Log,
     pub(super) now: Millis,
 }
 
@@ -28,6 +28,21 @@ impl<'a> Agent<'a> {
         self.now - self.life.time.start
     }
 
+    /// Returns the time since its start or its last sleep. A process that sleeps runs no timer.
+    pub(super) fn time_awake(self) -> Millis {
+        let sleeps = self.plan.sleeps_of(self.life).filter(|it| it.time.start < self.now);
+        let since = sleeps.map(|it| it.time.end).fold(self.life.time.start, Millis::max);
+        self.now.saturating_sub(since)
+    }
+
+    pub(super) fn has_ended(self) -> bool {
+        self.life.time.end <= self.now
+    }
+
+    pub(super) fn has_left(self) -> bool {
+        self.has_ended() && self.life.ending == Ending::Leave
+    }
+
     /// Returns all processes that have started, whether or not they still run.
     pub(super) fn all(self) -> impl DoubleEndedIterator<Item = Self> {
         let started = self.plan.lives.partition_point(|it| it.time.start <= self.now);
@@ -40,6 +55,12 @@ impl<'a> Agent<'a> {
 
     pub(super) fn latest_of(self, member: Member) -> Self {
         self.all().rfind(|it| it.life.member == member).expect("the member has started")
+    }
+
+    /// Returns the process that a list has under this name. A stored record has no incarnation.
+    pub(super) fn process_in(self, list: &List, member: Member) -> Option<Self> {
+        let &(address, incarnation) = list.records.get(&member)?;
+        self.all().rfind(|it| it.life.address == address && it.log.incarnation <= incarnation)
     }
 
     /// Returns the process that had the data directory before this one.
@@ -105,13 +126,30 @@ impl<'a> Agent<'a> {
     }
 
     /// Returns for how long the two have been able to exchange packets.
-    pub(super) fn time_in_reach(self, other: Self) -> Option<Millis> {
+    pub(super) fn time_linked(self, other: Self) -> Option<Millis> {
         let (one, other) = (self.life, other.life);
         let is_apart = one.is_in_second_cluster != other.is_in_second_cluster;
         if is_apart || one.has_wrong_key || other.has_wrong_key {
             return None;
         }
         self.plan.linked_since(one, other, self.now).map(|since| self.now - since)
+    }
+
+    /// Returns for how long they have also had room for each other in their lists.
+    pub(super) fn time_in_reach(self, other: Self) -> Option<Millis> {
+        let linked = self.time_linked(other)?;
+        let accepts = |by: Self, it: Self| by.time_with(|list| !by.is_rejecting(list, it));
+        Some(linked.min(accepts(self, other)?).min(accepts(other, self)?))
+    }
+
+    /// Returns true if this list of the agent is full, or has the other's name on another host.
+    pub(super) fn is_rejecting(self, list: &List, other: Self) -> bool {
+        let member = other.life.member;
+        if !list.live.contains(&member) {
+            return self.plan.max_members.is_some_and(|most| list.live.len() + 1 >= most);
+        }
+        list.records[&member].0 != other.life.address
+            && self.process_in(list, member).is_some_and(|it| it.life.host != other.life.host)
     }
 
     /// Returns the members that it reaches and that list it as it lists them, and for how long.
@@ -129,7 +167,9 @@ impl<'a> Agent<'a> {
 
     /// Returns a time for which `holds` has been true: since the first sample of an unbroken row.
     pub(super) fn time_while(self, holds: impl Fn(Self, &Sample) -> bool) -> Millis {
-        let first = self.samples().take_while(|it| holds(self.at(it.at), it)).last();
+        let awake = self.time_awake();
+        let samples = self.samples().take_while(|it| self.now - it.at <= awake);
+        let first = samples.take_while(|it| holds(self.at(it.at), it)).last();
         first.map_or(0, |it| self.now - it.at)
     }
 

@@ -4,12 +4,10 @@
 //! lists against the plan, so that an agent cannot excuse its errors by not joining.
 
 use super::agent::Agent;
-use super::table::{EXCHANGE_TIME, JOIN_TIME};
+use super::table::{EXCHANGE_TIME, JOIN_TIME, SEED_TIME};
 use crate::life::history::Sample;
 use crate::plan::{Member, Millis, SECOND};
 
-/// An agent looks up its seeds about once a minute.
-const SEED_TIME: Millis = 90 * SECOND;
 /// Time in which a restarted agent has asked its seeds, and then its live members.
 const HEAD_START: Millis = 1_500;
 

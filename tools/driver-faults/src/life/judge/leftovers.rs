@@ -1,9 +1,8 @@
 //! Hosts that are gone disappear from the answers, and later from `swim members` and `swim info`.
 
 use super::agent::Agent;
-use super::table::{DETECTION_TIME, EXCHANGE_TIME, JOIN_TIME, SLACK, Situation};
+use super::table::{DETECTION_TIME, EXCHANGE_TIME, INQUIRY_TIME, JOIN_TIME, SLACK, Situation};
 use crate::life::history::{Name, Question, Sample};
-use crate::life::plan::Ending;
 use crate::plan::{Member, Millis};
 
 pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
@@ -25,10 +24,7 @@ pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'stat
                 }
                 None => {
                     let time = time_out_of_reach(agent, member).min(agent.time_in_touch()?);
-                    // A peer that was cut off can bring back a member whose tombstone has ended.
-                    let listed = agent.time_with(|list| list.live.contains(&member));
-                    (time.min(listed.unwrap_or(time)) > detection)
-                        .then_some("lost host after the pause")
+                    (time > detection).then_some("lost host after the pause")
                 }
             };
             Some((kind?, format!("{question:?} has n{member}")))
@@ -36,17 +32,8 @@ pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'stat
     })
 }
 
-/// The host of a stopped member refuses connections, which shows the agent that its network works.
 fn time_isolated(agent: Agent<'_>) -> Millis {
-    agent.time_while(|agent, _| {
-        !agent.list().live.iter().any(|&member| {
-            let other = agent.latest_of(member);
-            let refuses = other.life.time.end <= agent.now
-                && other.life.ending != Ending::PowerOff
-                && !agent.plan.is_cut(agent.life.member, member, agent.now);
-            refuses || agent.time_in_reach(other).is_some()
-        })
-    })
+    agent.time_while(|agent, _| agent.others().all(|it| agent.time_linked(it).is_none()))
 }
 
 fn time_out_of_reach(agent: Agent<'_>, member: Member) -> Millis {
@@ -96,23 +83,26 @@ fn time_given_up(agent: Agent<'_>, member: Member) -> Millis {
     agent.now - since
 }
 
-/// Returns true if the member left for good while the agent was off, and the agent has spent its
-/// wait with a peer that saw that.
+/// Returns true if the member has left for good, and the agent has had time to ask a peer that saw
+/// the leave. Without such a peer, the agent cannot distinguish the leave from a crash.
 fn has_peer_seen_leave(agent: Agent<'_>, member: Member) -> bool {
-    let retired = agent.latest_of(member).life;
-    let (left, start) = (retired.time.end, agent.life.time.start);
-    let was_live = agent.former().is_some_and(|it| it.list().live.contains(&member));
+    let retired = agent.latest_of(member);
+    let (left, start) = (retired.life.time.end, agent.life.time.start);
+    if !retired.has_left() {
+        return false;
+    }
     let has_seen = |it: Agent<'_>| {
         it.life.time.contains(&left)
             && it.at(left.saturating_sub(1).max(it.life.time.start)).list().live.contains(&member)
             && it.at(left + SLACK).list().left.contains(&member)
     };
-    was_live
-        && retired.ending == Ending::Leave
-        && left < start
-        && !agent.has_met(member)
-        && agent
-            .at(start + JOIN_TIME)
-            .peers()
-            .any(|(peer, time)| time > JOIN_TIME - SLACK && peer.lineage().any(has_seen))
+    let has_asked = |agent: Agent<'_>, needed: Millis| {
+        agent.peers().any(|(peer, time)| time > needed && peer.lineage().any(has_seen))
+    };
+    let was_live = agent.former().is_some_and(|it| it.list().live.contains(&member));
+    let was_awaited = was_live && left < start && !agent.has_met(member);
+    let needed = agent.plan.dead_retention + INQUIRY_TIME;
+    was_awaited && has_asked(agent.at(start + JOIN_TIME), JOIN_TIME - SLACK)
+        || agent.time_with(|it| it.dead.contains(&member)) > Some(needed)
+            && has_asked(agent, needed)
 }

@@ -1,28 +1,39 @@
-//! Judges each sample of a history. The rules read no state of an agent that its users cannot see.
+//! Judges each sample and each member list of a history. The rules read only what users can see.
 
 mod agent;
 mod clusters;
 mod denials;
+mod departures;
 mod errors;
 mod leftovers;
+mod rejection;
 mod staleness;
 mod table;
 
-use super::history::{History, Sample};
+use super::history::{History, List, Sample};
 use crate::plan::Millis;
 use agent::Agent;
 
 /// Returns the kind of a violation, and what was seen.
 type Rule = fn(Agent<'_>, &Sample) -> Option<(&'static str, String)>;
+/// The same for a change of the agent's member list, from the first list to the second.
+type ListRule = fn(Agent<'_>, &List, &List) -> Option<(&'static str, String)>;
 
-const RULES: [Rule; 6] = [
+const RULES: [Rule; 11] = [
     staleness::check,
+    staleness::check_isolated,
+    staleness::check_new_seed,
     errors::check,
     denials::check,
     leftovers::check_answers,
     leftovers::check_members,
     clusters::check_join,
+    departures::check_answers,
+    rejection::check_standing,
+    rejection::check_return,
 ];
+const LIST_RULES: [ListRule; 4] =
+    [departures::check_live, departures::check_dead, departures::check_left, rejection::check_list];
 
 pub(super) struct Violation {
     pub(super) kind: &'static str,
@@ -52,6 +63,13 @@ pub(super) fn judge(history: &History) -> Vec<Violation> {
         for sample in log.samples.iter().take_while(|it| it.at < end) {
             let (agent, at) = (Agent::new(history, life, sample.at), sample.at);
             let found = RULES.iter().filter_map(|rule| rule(agent, sample));
+            violations.extend(found.map(|(kind, text)| Violation { kind, text, life, at }));
+        }
+        let empty = List::default();
+        let former = std::iter::once(&empty).chain(log.lists.iter().map(|(_, list)| list));
+        for (before, &(at, ref list)) in former.zip(&log.lists).filter(|(_, (at, _))| *at < end) {
+            let agent = Agent::new(history, life, at);
+            let found = LIST_RULES.iter().filter_map(|rule| rule(agent, before, list));
             violations.extend(found.map(|(kind, text)| Violation { kind, text, life, at }));
         }
     }

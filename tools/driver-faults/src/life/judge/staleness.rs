@@ -1,7 +1,7 @@
 //! An answer that may lack members is marked as stale.
 
 use super::agent::Agent;
-use super::table::Situation;
+use super::table::{EXCHANGE_TIME, JOIN_TIME, SLACK, Situation};
 use crate::life::history::Sample;
 
 pub(super) fn check(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
@@ -11,4 +11,38 @@ pub(super) fn check(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, 
     }
     let (question, _) = sample.answered().find(|(_, answer)| !answer.is_stale)?;
     Some(("doubt without a mark", format!("{question:?} is not stale")))
+}
+
+pub(super) fn check_isolated(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
+    let (question, _) = sample.answered().find(|(_, answer)| !answer.is_stale)?;
+    let time = agent.time_while(|agent, _| {
+        let has_members = !agent.list().live.is_empty() || !agent.list().dead.is_empty();
+        has_members && agent.others().all(|it| agent.time_linked(it).is_none())
+    });
+    (time > EXCHANGE_TIME)
+        .then(|| ("isolation without a mark", format!("{question:?} is not stale")))
+}
+
+/// A new seed that finds only silence marks its answers. It stays ready, and gives no errors.
+pub(super) fn check_new_seed(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
+    if agent.situation() != Situation::LoneSeed || agent.has_restarted() || !has_silent_seed(agent)
+    {
+        return None;
+    }
+    if let Some((question, _)) = sample.answered().find(|(_, answer)| !answer.is_stale) {
+        return Some(("silent seed without a mark", format!("{question:?} is not stale")));
+    }
+    let is_serving = sample.is_ready && sample.answered().count() == sample.answers.len();
+    (!is_serving && agent.time_awake() > JOIN_TIME + SLACK)
+        .then(|| ("new seed does not serve", "it is not ready, or gives an error".to_owned()))
+}
+
+/// Returns true if the host of another seed has been silent since the start of the agent.
+fn has_silent_seed(agent: Agent<'_>) -> bool {
+    let (plan, own, changes) = (agent.plan, agent.life, agent.plan.changes());
+    let mut seeds = plan.lives.iter().filter(|it| own.seeds.contains(&it.address));
+    seeds.any(|seed| {
+        let mut times = changes.range(own.time.start..=agent.now);
+        times.all(|&at| plan.is_silent(seed.address, at) || plan.is_cut(own, seed, at))
+    })
 }

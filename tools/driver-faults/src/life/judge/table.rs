@@ -12,6 +12,10 @@ pub(super) const SLACK: Millis = 3 * SECOND;
 pub(super) const EXCHANGE_TIME: Millis = 15 * SECOND;
 /// Allowance for probes and suspicion, in addition to the tolerated pause.
 pub(super) const DETECTION_TIME: Millis = 30 * SECOND;
+/// Allowance for finding the one peer that knows of a leave. An agent asks a peer every 10 s.
+pub(super) const INQUIRY_TIME: Millis = 120 * SECOND;
+/// An agent looks up its seeds about once a minute.
+pub(super) const SEED_TIME: Millis = 90 * SECOND;
 
 impl Plan {
     /// The wait of an agent that is in touch with a member.
@@ -41,7 +45,8 @@ pub(super) enum Situation {
     NotJoined,
     /// It is a seed, and has found nobody.
     LoneSeed,
-    /// One of those two: a seed with another key was in reach only at times.
+    /// One of those two: a seed with another key was in reach only at times, or a member has no
+    /// room for it.
     MaybeRejected,
     /// It has listed another member since its start.
     Joined,
@@ -61,7 +66,7 @@ impl Agent<'_> {
         let rejects = |seed| self.plan.linked_since(own, seed, self.now) == Some(start);
         if !own.is_seed() || with_other_key().any(rejects) {
             Situation::NotJoined
-        } else if with_other_key().next().is_some() {
+        } else if with_other_key().next().is_some() || self.was_ever_rejected() {
             Situation::MaybeRejected
         } else {
             Situation::LoneSeed

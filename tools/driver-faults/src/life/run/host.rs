@@ -1,30 +1,75 @@
-//! The clock and the disk of the hosts.
+//! The clocks and the disk of the hosts.
 
 use std::cell::Cell;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use tokio::time::Instant;
+use swim_cluster::swim_transport::internal::blocking::REPEATABLE_RUNTIME;
+use tokio::runtime::{Builder, Runtime};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, advance, sleep_until};
 
+use crate::life::plan::SleepKind;
 use crate::plan::Millis;
 
 thread_local! {
-    /// A node takes its wall clock as a plain function, and each plan runs on one thread.
-    static START: Cell<Instant> = Cell::new(Instant::now());
+    /// The origin of the clock that runs now. A node takes its wall clock as a plain function, and
+    /// each plan runs on one thread.
+    static ORIGIN: Cell<(Instant, Millis)> = Cell::new((Instant::now(), 0));
 }
 
-pub(super) fn start_clock() -> Instant {
-    START.set(Instant::now());
-    START.get()
-}
-
+/// Returns the time of the plan.
 pub(super) fn now() -> Millis {
-    START.get().elapsed().as_millis() as Millis
+    let (instant, time) = ORIGIN.get();
+    time + instant.elapsed().as_millis() as Millis
 }
 
 pub(super) fn wall_clock() -> SystemTime {
-    UNIX_EPOCH + Duration::from_secs(1_800_000_000) + START.get().elapsed()
+    UNIX_EPOCH + Duration::from_secs(1_800_000_000) + Duration::from_millis(now())
+}
+
+/// A runtime on virtual time. Its processes sleep while nothing runs it.
+pub(super) struct Clock {
+    runtime: Runtime,
+    /// One moment on the monotonic clock, and in the plan.
+    origin: (Instant, Millis),
+}
+
+impl Clock {
+    pub(super) fn new(now: Millis) -> Self {
+        let mut builder = Builder::new_current_thread();
+        let runtime = builder.name(REPEATABLE_RUNTIME).enable_time().start_paused(true).build();
+        let runtime = runtime.unwrap();
+        Self { origin: (runtime.block_on(async { Instant::now() }), now), runtime }
+    }
+
+    pub(super) fn run<T>(&self, work: impl Future<Output = T>) -> T {
+        ORIGIN.set(self.origin);
+        self.runtime.block_on(work)
+    }
+
+    pub(super) fn spawn<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> JoinHandle<T> {
+        self.runtime.spawn(work)
+    }
+
+    pub(super) fn run_until(&self, time: Millis) {
+        let end = self.origin.0 + Duration::from_millis(time - self.origin.1);
+        self.run(async { sleep_until(end).await });
+    }
+
+    /// Ends a sleep of this length.
+    pub(super) fn wake(&mut self, kind: SleepKind, length: Millis) {
+        match kind {
+            SleepKind::Suspended => self.origin.1 += length,
+            SleepKind::Frozen | SleepKind::Paused => {
+                self.run(advance(Duration::from_millis(length)));
+            }
+        }
+    }
 }
 
 /// Holds the data directories of one plan, and removes them when it is dropped.

@@ -1,4 +1,7 @@
 //! Runs a plan on the in-memory network, with real data directories.
+//!
+//! A process that will sleep has a runtime of its own, and all others share one. The runtimes take
+//! turns in short steps.
 
 mod clients;
 mod host;
@@ -8,55 +11,121 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use swim_cluster::swim_transport::Network;
-use swim_cluster::swim_transport::internal::blocking::REPEATABLE_RUNTIME;
-use tokio::runtime::Builder;
-use tokio::time::sleep_until;
+use tokio::task::JoinHandle;
 
-use super::history::{History, Name, Question};
-use super::plan::{Ending, Life, Members, Plan};
+use super::history::{History, Log, Name, Question};
+use super::plan::{Members, Plan};
 use crate::plan::Millis;
-use host::Disk;
+use host::{Clock, Disk};
 use process::Process;
 
 /// Time from a change to the first sample. Each further one is half as late again.
 const FIRST_SAMPLE: Millis = 300;
 /// Time after which an agent that stops is killed. No plan starts its host again so soon.
-const STOP_LIMIT: Duration = Duration::from_millis(700);
+const STOP_LIMIT: Millis = 700;
+/// The turn of one runtime, and thus the round trip between two of them.
+const STEP: Millis = 50;
 
-pub(super) fn run(plan: Plan) -> History {
-    let disk = Disk::new();
-    let mut runtime = Builder::new_current_thread();
-    let runtime = runtime.name(REPEATABLE_RUNTIME).enable_time().start_paused(true).build();
-    runtime.unwrap().block_on(run_on(plan, &disk))
+/// The maps have the indexes of the lives as keys.
+struct Cluster<'a> {
+    plan: &'a Plan,
+    now: Millis,
+    network: Network,
+    running: BTreeMap<usize, Process>,
+    stopped: BTreeMap<usize, JoinHandle<Log>>,
+    shared_clock: Clock,
+    own_clocks: BTreeMap<usize, Clock>,
+    disk: Disk,
 }
 
-async fn run_on(plan: Plan, disk: &Disk) -> History {
-    let (network, start, changes) = (Network::new(), host::start_clock(), plan.changes());
-    let (mut running, mut stopped) = (BTreeMap::<usize, Process>::new(), BTreeMap::new());
+pub(super) fn run(plan: Plan) -> History {
+    // The network gives a delayed packet its time of arrival by the clock of the sender.
+    assert!(plan.sleeps.is_empty() || plan.delay == 0, "runtimes share no clock");
+    let mut cluster = Cluster {
+        plan: &plan,
+        now: 0,
+        network: Network::new(),
+        running: BTreeMap::new(),
+        stopped: BTreeMap::new(),
+        shared_clock: Clock::new(0),
+        own_clocks: BTreeMap::new(),
+        disk: Disk::new(),
+    };
+    let changes = plan.changes();
     for (turn, &now) in sample_times(&changes).union(&changes).enumerate() {
-        sleep_until(start + Duration::from_millis(now)).await;
-        if !changes.contains(&now) {
-            let questions = questions(&plan, now, turn);
-            for process in running.values_mut() {
-                process.sample(&questions).await;
-            }
-            continue;
+        cluster.run_until(now);
+        if changes.contains(&now) {
+            cluster.apply_changes();
+        } else {
+            cluster.sample(&questions(&plan, now, turn));
         }
-        set_cuts(&plan, &network, now);
+    }
+    let (logs, traffic) = (cluster.take_logs(), cluster.network.total_traffic());
+    drop(cluster);
+    History { plan, logs, traffic }
+}
+
+impl Cluster<'_> {
+    fn run_until(&mut self, end: Millis) {
+        let is_awake = |index: usize| {
+            let life = &self.plan.lives[index];
+            self.now <= life.time.end + STOP_LIMIT && self.plan.sleep_at(life, self.now).is_none()
+        };
+        let own = self.own_clocks.iter().filter(|(index, _)| is_awake(**index));
+        let clocks = Vec::from_iter(own.map(|(_, clock)| clock).chain([&self.shared_clock]));
+        let step = if clocks.len() == 1 { end } else { STEP };
+        loop {
+            self.now = end.min(self.now + step);
+            clocks.iter().for_each(|clock| clock.run_until(self.now));
+            if self.now == end {
+                return;
+            }
+        }
+    }
+
+    fn sample(&mut self, questions: &[Question]) {
+        for (index, process) in &mut self.running {
+            if self.plan.sleep_at(&self.plan.lives[*index], self.now).is_none() {
+                let clock = self.own_clocks.get(index).unwrap_or(&self.shared_clock);
+                clock.run(process.sample(questions));
+            }
+        }
+    }
+
+    fn apply_changes(&mut self) {
+        let (plan, now) = (self.plan, self.now);
+        set_cuts(plan, &self.network, now);
+        for sleep in plan.sleeps.iter().filter(|it| it.time.end == now) {
+            let index = self.running.keys().find(|it| plan.lives[**it].host == sleep.host);
+            let clock = self.own_clocks.get_mut(index.unwrap()).unwrap();
+            clock.wake(sleep.kind, now - sleep.time.start);
+        }
         for (index, life) in plan.lives.iter().enumerate() {
+            if life.time.start == now && plan.sleeps_of(life).next().is_some() {
+                self.own_clocks.insert(index, Clock::new(now));
+            }
+            let clock = self.own_clocks.get(&index).unwrap_or(&self.shared_clock);
             if life.time.start == now {
-                running.insert(index, Process::start(&plan, index, &network, disk).await);
+                let process = clock.run(Process::start(plan, index, &self.network, &self.disk));
+                self.running.insert(index, process);
             } else if life.time.end == now {
-                let process = running.remove(&index).unwrap();
-                stopped.insert(index, tokio::spawn(process.stop(life.ending, STOP_LIMIT)));
+                let process = self.running.remove(&index).unwrap();
+                let stop = process.stop(life.ending, Duration::from_millis(STOP_LIMIT));
+                self.stopped.insert(index, clock.spawn(stop));
+            }
+            for removal in plan.removals.iter().filter(|it| it.at == now && it.host == life.host) {
+                if let Some(process) = self.running.get_mut(&index) {
+                    clock.run(process.force_leave(removal.member));
+                }
             }
         }
     }
-    let mut logs = Vec::new();
-    for log in stopped.into_values() {
-        logs.push(log.await.unwrap());
+
+    fn take_logs(&mut self) -> Vec<Log> {
+        let stopped = std::mem::take(&mut self.stopped).into_iter();
+        let clock = |index| self.own_clocks.get(&index).unwrap_or(&self.shared_clock);
+        stopped.map(|(index, log)| clock(index).run(log).unwrap()).collect()
     }
-    History { plan, logs, traffic: network.total_traffic() }
 }
 
 /// Returns times that get rarer while the cluster is calm, and one just before each change.
@@ -82,15 +151,11 @@ fn questions(plan: &Plan, now: Millis, turn: usize) -> [Question; 4] {
 }
 
 fn set_cuts(plan: &Plan, network: &Network, now: Millis) {
-    let is_off = |life: &Life| {
-        let last = plan.lives.iter().rfind(|it| it.address == life.address && it.time.start <= now);
-        last.is_some_and(|it| it.ending == Ending::PowerOff && it.time.end <= now)
-    };
     let hosts: BTreeMap<_, _> = plan.lives.iter().map(|it| (it.address, it)).collect();
     network.heal_all();
     for one in hosts.values() {
         for other in hosts.values() {
-            if is_off(one) || plan.is_cut(one.member, other.member, now) {
+            if plan.is_silent(one.address, now) || plan.is_cut(one, other, now) {
                 network.cut(one.address, other.address);
             }
         }

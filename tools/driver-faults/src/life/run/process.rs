@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use swim_catalog::{Catalog, Policy, Service};
+use swim_cluster::internal::Unready;
 use swim_cluster::keys::{Algorithm, Key, Keyring, Mode};
 use swim_cluster::swim_transport::Network;
 use swim_cluster::{MemberState, Node, Options};
@@ -12,14 +13,14 @@ use super::clients::{Clients, number, service_name};
 use super::host::{self, Disk};
 use crate::life::history::{List, Log, Name, Question, Sample};
 use crate::life::plan::{Ending, Plan};
-use crate::plan::Millis;
+use crate::plan::{Member, Millis};
 
 pub(super) struct Process {
     node: Node,
     catalog: Catalog,
     clients: Clients,
     lists: JoinHandle<Vec<(Millis, List)>>,
-    samples: Vec<Sample>,
+    log: Log,
 }
 
 fn keyring(number: usize) -> Keyring {
@@ -44,11 +45,16 @@ impl Process {
             let key = if life.has_wrong_key { index + 1 } else { 0 };
             builder = builder.seal(keyring(key), Mode::Require);
         }
+        if let Some(most) = plan.max_members {
+            builder = builder.max_members(most);
+        }
         let directory = life.directory.map(|number| disk.directory(number));
         if let Some(directory) = &directory {
             builder = builder.data_dir(directory);
         }
         let node = builder.spawn().await.unwrap();
+        let incarnation = node.members().get(node.name()).unwrap().incarnation;
+        let log = Log { incarnation, ..Log::default() };
         let lists = tokio::spawn(record_lists(node.clone()));
 
         let catalog = Catalog::start(&node, directory.as_deref()).await;
@@ -58,18 +64,25 @@ impl Process {
         catalog.set_policy(policy).await;
         let names = [Name::Web, Name::Only(life.member)];
         catalog.configure(names.map(|it| Service::new(service_name(it), 80)).into()).await.unwrap();
-        Self { node, clients: Clients::new(&catalog), catalog, lists, samples: Vec::new() }
+        Self { node, clients: Clients::new(&catalog), catalog, lists, log }
     }
 
     pub(super) async fn sample(&mut self, questions: &[Question]) {
         let info = self.node.info().await.unwrap();
+        let is_ready = Unready::of(&info).is_none();
         let [awaited, missing] = [info.members_awaited, info.members_missing]
             .map(|line| line.names.iter().filter_map(|name| number(name)).collect());
         let mut answers = Vec::new();
         for &question in questions {
             answers.push((question, self.clients.ask(question).await));
         }
-        self.samples.push(Sample { at: host::now(), answers, awaited, missing });
+        self.log.samples.push(Sample { at: host::now(), answers, awaited, missing, is_ready });
+    }
+
+    pub(super) async fn force_leave(&mut self, member: Member) {
+        if self.node.force_leave(format!("n{member}"), false).await.is_ok() {
+            self.log.removals.push((host::now(), member));
+        }
     }
 
     /// Stops the agent, and kills it if that takes longer than `limit`.
@@ -83,7 +96,7 @@ impl Process {
             Ending::Crash | Ending::PowerOff => {}
         }
         self.node.abort().await;
-        Log { lists: self.lists.await.unwrap(), samples: self.samples }
+        Log { lists: self.lists.await.unwrap(), ..self.log }
     }
 }
 
@@ -93,11 +106,13 @@ async fn record_lists(node: Node) -> Vec<(Millis, List)> {
     loop {
         let (members, mut list) = (watch.borrow_and_update().clone(), List::default());
         for member in members.iter().chain(members.failed()).filter(|it| it.name != node.name()) {
+            let number = number(&member.name).unwrap();
             match member.state {
-                MemberState::Dead => list.dead.extend(number(&member.name)),
-                MemberState::Left => list.left.extend(number(&member.name)),
-                _ => list.live.extend(number(&member.name)),
-            }
+                MemberState::Dead => list.dead.insert(number),
+                MemberState::Left => list.left.insert(number),
+                _ => list.live.insert(number),
+            };
+            list.records.insert(number, (member.address, member.incarnation));
         }
         if lists.last().is_none_or(|(_, last)| *last != list) {
             lists.push((host::now(), list));

@@ -1,6 +1,9 @@
 //! Draws a plan from a seed: a cluster forms, and random steps follow after short or long gaps.
 //!
-//! Any change here gives the fixed seeds other plans.
+//! Any change here gives the fixed seeds other plans. So the plans of `absence` have their own
+//! range of seeds.
+
+mod absence;
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg64;
@@ -11,6 +14,8 @@ use crate::plan::{Member, Millis, SECOND};
 const MINUTE: Millis = 60 * SECOND;
 /// The end of a process or a cut, until a later step sets it.
 const OPEN: Millis = Millis::MAX;
+/// The plans from this seed on have a host that is away, or is no longer accepted.
+const FIRST_ABSENCE: u64 = 100_000;
 
 struct Draft {
     plan: Plan,
@@ -18,26 +23,29 @@ struct Draft {
     now: Millis,
     /// The settings for the next start of each host of the first cluster, and of those that moved.
     hosts: Vec<Life>,
+    /// The hosts that are away. No step chooses them.
+    absent: Vec<usize>,
     names: Member,
     second_seed: Option<Member>,
 }
 
 pub(super) fn plan(seed: u64) -> Plan {
     let (plan, random) = (Plan { seed, ..Plan::default() }, Pcg64::seed_from_u64(seed));
-    let mut draft = Draft { plan, random, now: 0, hosts: Vec::new(), names: 0, second_seed: None };
+    let (hosts, absent) = (Vec::new(), Vec::new());
+    let mut draft = Draft { plan, random, now: 0, hosts, absent, names: 0, second_seed: None };
     let lasts_hours = draft.random.random_ratio(1, 50);
     draft.plan.tolerate_pause = draft.pick(&[5, 5, 5, 30, 30, 150]) * SECOND;
     draft.plan.dead_retention = if lasts_hours { 5 * MINUTE } else { MINUTE };
     draft.plan.failed_retention = if lasts_hours { 60 } else { draft.pick(&[2, 4, 60]) } * MINUTE;
     draft.plan.delay = draft.pick(&[0, 1, 20]);
-    draft.form_cluster();
-    for _ in 0..draft.random.random_range(2..=8) {
-        draft.step();
-        let longest = if lasts_hours { 90 * MINUTE } else { 6 * MINUTE };
-        let most = draft.pick(&[3 * SECOND, 20 * SECOND, 20 * SECOND, MINUTE, MINUTE, longest]);
-        draft.wait(most);
+    if seed < FIRST_ABSENCE {
+        draft.form_cluster(&[2, 2, 3, 3, 4, 4, 5]);
+        let count = draft.random.random_range(2..=8);
+        draft.steps(count, if lasts_hours { 90 * MINUTE } else { 6 * MINUTE });
+        draft.now += if lasts_hours { 75 } else { draft.pick(&[1, 3, 7]) } * MINUTE;
+    } else {
+        draft.draw_absence(lasts_hours);
     }
-    draft.now += if lasts_hours { 75 } else { draft.pick(&[1, 3, 7]) } * MINUTE;
 
     let Draft { mut plan, now, .. } = draft;
     plan.end = now;
@@ -66,6 +74,7 @@ impl Draft {
         let member = self.new_name();
         Life {
             member,
+            host: member,
             address: address(member, 0),
             is_in_second_cluster: false,
             seeds: seeds.into_iter().map(|seed| address(seed, 0)).collect(),
@@ -76,8 +85,8 @@ impl Draft {
         }
     }
 
-    fn form_cluster(&mut self) {
-        let hosts = self.pick(&[2, 2, 3, 3, 4, 4, 5]);
+    fn form_cluster(&mut self, sizes: &[usize]) {
+        let hosts = self.pick(sizes);
         let seeds = self.pick(&[1, 1, 2, 2, hosts]);
         for host in 0..hosts {
             let has_no_join = seeds == 1 && host == 0 && self.random.random();
@@ -89,13 +98,14 @@ impl Draft {
     }
 
     fn running(&mut self, host: usize) -> Option<&mut Life> {
-        let member = self.hosts[host].member;
-        self.plan.lives.iter_mut().find(|it| it.member == member && it.time.end == OPEN)
+        let host = self.hosts[host].host;
+        self.plan.lives.iter_mut().find(|it| it.host == host && it.time.end == OPEN)
     }
 
     /// Chooses one, some, all but one or all of the running or stopped hosts, in random order.
     fn choose(&mut self, are_running: bool) -> Vec<usize> {
         let mut hosts = Vec::from_iter(0..self.hosts.len());
+        hosts.retain(|host| !self.absent.contains(host));
         hosts.retain(|host| self.running(*host).is_some() == are_running);
         hosts.sort_by_cached_key(|_| self.random.random::<u32>());
         hosts.truncate(self.pick(&[1, 1, 1, 2, hosts.len().max(2) - 1, hosts.len()]));
@@ -122,6 +132,15 @@ impl Draft {
         self.wait(3 * SECOND);
     }
 
+    fn steps(&mut self, count: i32, longest_gap: Millis) {
+        for _ in 0..count {
+            self.step();
+            let gaps = [3 * SECOND, 20 * SECOND, 20 * SECOND, MINUTE, MINUTE, longest_gap];
+            let most = self.pick(&gaps);
+            self.wait(most);
+        }
+    }
+
     fn step(&mut self) {
         use Ending::{Crash, Leave, Pause, PowerOff};
         let (running, stopped) = (self.choose(true), self.choose(false));
@@ -138,7 +157,7 @@ impl Draft {
             0..5 if !stopped.is_empty() => self.bring_back(&stopped),
             0..9 => self.stop(&running, ending),
             9..11 => {
-                let side = running.iter().map(|host| self.hosts[*host].member).collect();
+                let side = running.iter().map(|host| self.hosts[*host].host).collect();
                 self.plan.cuts.push(Cut { side, time: now..OPEN });
             }
             11 => {
@@ -167,8 +186,8 @@ impl Draft {
             match self.random.random_range(0..6) {
                 0 => self.hosts[host].address = address(old.member, self.plan.lives.len()),
                 1 => {
-                    let Life { member, address, directory, .. } = self.new_host([]);
-                    self.hosts[host] = Life { member, address, directory, ..old };
+                    let (seeds, is_in_second_cluster) = (old.seeds, old.is_in_second_cluster);
+                    self.hosts[host] = Life { seeds, is_in_second_cluster, ..self.new_host([]) };
                 }
                 _ => {}
             }
