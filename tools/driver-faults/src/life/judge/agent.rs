@@ -173,6 +173,20 @@ impl<'a> Agent<'a> {
         first.map_or(0, |it| self.now - it.at)
     }
 
+    /// Returns for how long nothing has answered it. The host of a stopped member refuses
+    /// connections, which shows the agent that its network works.
+    pub(super) fn time_isolated(self) -> Millis {
+        self.time_while(|agent, _| {
+            let refuses = |it: Self| {
+                agent.list().live.contains(&it.life.member)
+                    && it.has_ended()
+                    && !agent.plan.is_silent(it.life.address, agent.now)
+                    && !agent.plan.is_cut(agent.life, it.life, agent.now)
+            };
+            !agent.others().any(|it| refuses(it) || agent.time_linked(it).is_some())
+        })
+    }
+
     pub(super) fn time_without_peers(self) -> Millis {
         self.time_while(|agent, _| agent.peers().next().is_none())
     }

@@ -2,7 +2,7 @@
 
 use super::agent::Agent;
 use super::table::{EXCHANGE_TIME, SLACK, Situation};
-use crate::life::history::{Answer, Name, Question, Sample};
+use crate::life::history::{Answer, List, Name, Question, Sample};
 use crate::life::plan::Members;
 use crate::plan::Member;
 
@@ -60,7 +60,14 @@ fn is_known_to_peer(agent: Agent<'_>, member: Member) -> bool {
     };
     let is_due = agent.has_met(member) || agent.time_in_reach(agent.latest_of(member)).is_some();
     let has_own_verdict = agent.has_seen_end_of(member) && !agent.list().live.contains(&member);
+    // The owner of a name can get it back long after its start.
+    let address = agent.list().records.get(&member).map(|(address, _)| address);
+    let has_address =
+        |list: &List| list.records.get(&member).is_none_or(|it| Some(&it.0) == address);
+    let has_moved = agent.lists().any(|(_, list)| !has_address(list))
+        && agent.time_with(has_address).is_some_and(|time| time < EXCHANGE_TIME);
     agent.latest_of(member).age() > EXCHANGE_TIME + SLACK
+        && !has_moved
         && !has_own_verdict
         && agent.peers().any(|(peer, time)| {
             (is_due || is_source(peer))

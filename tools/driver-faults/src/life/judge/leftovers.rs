@@ -3,6 +3,7 @@
 use super::agent::Agent;
 use super::table::{DETECTION_TIME, EXCHANGE_TIME, INQUIRY_TIME, JOIN_TIME, SLACK, Situation};
 use crate::life::history::{Name, Question, Sample};
+use crate::life::plan::SleepKind;
 use crate::plan::{Member, Millis};
 
 pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
@@ -18,7 +19,7 @@ pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'stat
                     (is_wrong && *time > EXCHANGE_TIME).then_some("former address")
                 }
                 None if peers.is_empty() => {
-                    let is_due = time_isolated(agent) > plan.isolation_time() + EXCHANGE_TIME;
+                    let is_due = agent.time_isolated() > plan.isolation_time() + EXCHANGE_TIME;
                     let has_own = question.name() == Some(Name::Web);
                     (is_due && has_own).then_some("lost host beside an own instance")
                 }
@@ -32,13 +33,9 @@ pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'stat
     })
 }
 
-fn time_isolated(agent: Agent<'_>) -> Millis {
-    agent.time_while(|agent, _| agent.others().all(|it| agent.time_linked(it).is_none()))
-}
-
 fn time_out_of_reach(agent: Agent<'_>, member: Member) -> Millis {
     agent.time_while(|agent, _| {
-        !agent.others().any(|it| it.life.member == member && agent.time_in_reach(it).is_some())
+        !agent.others().any(|it| it.life.member == member && agent.time_linked(it).is_some())
     })
 }
 
@@ -65,22 +62,31 @@ pub(super) fn check_members(agent: Agent<'_>, sample: &Sample) -> Option<(&'stat
     })
 }
 
-/// Returns for how long the member has been dead or missing, across restarts.
+/// Returns for how long the member has been dead or missing, on the monotonic clock.
 fn time_given_up(agent: Agent<'_>, member: Member) -> Millis {
+    let since = given_up_since(agent, member);
+    let sleeps = agent.plan.sleeps.iter().filter(|it| it.host == agent.life.host);
+    let suspensions = sleeps.filter(|it| it.kind == SleepKind::Suspended).map(|it| &it.time);
+    let later = suspensions.filter(|time| (since..agent.now).contains(&time.start));
+    agent.now - since - later.map(|time| time.end - time.start).sum::<Millis>()
+}
+
+/// Follows the member across the restarts of the agent.
+fn given_up_since(agent: Agent<'_>, member: Member) -> Millis {
     let mut since = agent.now;
     for process in agent.lineage() {
         let unseen_for = process.time_with(|list| !list.live.contains(&member)).unwrap_or(0);
         for sample in process.samples() {
             let is_dead = process.at(sample.at).list().dead.contains(&member);
             if agent.now - sample.at > unseen_for || !is_dead && !sample.missing.contains(&member) {
-                return agent.now - since;
+                return since;
             }
             if is_dead || !sample.awaited.contains(&member) {
                 since = sample.at;
             }
         }
     }
-    agent.now - since
+    since
 }
 
 /// Returns true if the member has left for good, and the agent has had time to ask a peer that saw

@@ -3,6 +3,7 @@
 use super::agent::Agent;
 use super::table::{EXCHANGE_TIME, JOIN_TIME, SLACK, Situation};
 use crate::life::history::Sample;
+use crate::plan::Member;
 
 pub(super) fn check(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
     let is_lone = agent.situation() == Situation::LoneSeed && agent.has_absent_members(sample);
@@ -15,11 +16,10 @@ pub(super) fn check(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, 
 
 pub(super) fn check_isolated(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
     let (question, _) = sample.answered().find(|(_, answer)| !answer.is_stale)?;
-    let time = agent.time_while(|agent, _| {
-        let has_members = !agent.list().live.is_empty() || !agent.list().dead.is_empty();
-        has_members && agent.others().all(|it| agent.time_linked(it).is_none())
-    });
-    (time > EXCHANGE_TIME)
+    let (list, last) = (agent.list(), agent.lists().find(|(_, it)| !it.live.is_empty())?);
+    // An agent whose last live member has left is a cluster of its own.
+    let has_failed = |member: &Member| list.dead.contains(member) || list.live.contains(member);
+    (last.1.live.iter().all(has_failed) && agent.time_isolated() > EXCHANGE_TIME)
         .then(|| ("isolation without a mark", format!("{question:?} is not stale")))
 }
 
