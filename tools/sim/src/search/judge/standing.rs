@@ -196,8 +196,11 @@ impl Judge<'_> {
                 })
             };
             let others = || self.history.processes().filter(|it| it.host != agent.host);
-            if others().any(|it| self.is_kept_out(it, agent, &(at..at))) && !others().any(is_source)
-            {
+            let is_secret_of = |member: &Process| {
+                self.is_kept_out(member, agent, &(at..at))
+                    && member.times_listing(listed).iter().any(|it| it.contains(&at))
+            };
+            if others().any(is_secret_of) && !others().any(is_source) {
                 let (kind, observer, subject) = (Kind::LeakedList, agent.host, listed.host);
                 let text =
                     format!("{} learns of {} although it is rejected", observer.0, subject.0);
