@@ -21,7 +21,10 @@ pub(in crate::search) fn judge(cluster: &Cluster, history: &History) -> Vec<Viol
                 continue;
             }
             let (at, observer, subject) = (listing.at, process.host, listed.host);
-            let ago = at.since(listed.lifetime().end);
+            // An old record is right again once its member has restarted at the same address.
+            let runs =
+                history.named(&listing.name).filter(|it| it.host == subject && it.started <= at);
+            let ago = at.since(runs.last().unwrap_or(listed).lifetime().end);
             if live.insert(&listing.name) && ago > long_ago {
                 let text =
                     format!("{} adds {} as live, {ago:.0?} after its end", observer.0, subject.0);

@@ -181,7 +181,9 @@ impl Judge<'_> {
         let before = self.history.with_predecessors(agent).skip(1);
         hosts.extend(before.flat_map(|it| &it.listings).map(|it| it.host).chain([agent.host]));
         for (listing, listed) in self.history.entries(agent) {
-            if !hosts.insert(listing.host) || !listing.is_live() {
+            // A member also sends that record to each of its seeds that it does not list.
+            let is_its_seed = self.paths.schedule.seeds_of(listing.host).contains(&agent.host);
+            if !hosts.insert(listing.host) || !listing.is_live() || is_its_seed {
                 continue;
             }
             let at = listing.at;

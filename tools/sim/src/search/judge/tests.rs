@@ -341,7 +341,7 @@ const OUTSIDE: Marks = Marks { has_joined: true, is_ready: false, is_stale: true
 /// Judges a full cluster in which 3 takes the place of 1. Host 1 returns at 60 s.
 fn after_replacement(change: impl FnOnce(&mut History)) -> Vec<Kind> {
     let schedule: Schedule =
-        "members=4 max-members=3; 20s+40s pause 1; 30s start 3".parse().unwrap();
+        "members=4 max-members=3; 20s+40s pause 1; 30s start 3 via=0".parse().unwrap();
     let mut history = formed();
     for process in history.hosts.iter_mut().flatten() {
         process.listings.pop();
