@@ -82,7 +82,7 @@ impl<P: Profile> Engine<P> {
                 hash_text(&self.cx.table.measured(member), to);
             }
         }
-        hash_text(&self.cx.table.ring, to);
+        hash_text(&(&self.cx.table.ring, &self.cx.table.unconfirmed), to);
     }
 
     fn hash_timers<H: Hasher>(&self, now: Time, to: &mut H) {

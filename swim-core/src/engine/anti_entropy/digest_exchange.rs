@@ -93,6 +93,22 @@ impl<P: Profile> Engine<P> {
         self.arm_sync(now, out);
     }
 
+    /// Asks a peer for the records of all its live members that are not confirmed here. The
+    /// comparison beside it brings the peer's tombstones.
+    pub(crate) fn request_unconfirmed<O: Output<P>>(&mut self, peer: MemberIdx, out: &mut O) {
+        let confirmed = self.live_in(1, &[0]).filter(|&it| !self.cx.table.is_unconfirmed(it));
+        let versions: Vec<u32> = confirmed.map(|member| self.short_version(member)).collect();
+        let digest = DigestRef::Versions { of: 1, buckets: &[0], versions: &versions };
+        let to = Dest::Member(peer);
+        if self.only_streams_reach(peer) {
+            // Each probe of such a member starts a comparison.
+            self.cx.send_by_stream(to, Message::Digest(digest), out);
+        } else {
+            self.cx.transmit(to, Message::Digest(digest), out);
+            self.cx.send_view_hash(to, out);
+        }
+    }
+
     pub(crate) fn handle_digest<O: Output<P>>(
         &mut self,
         source: &Source<P::Address>,
@@ -210,7 +226,10 @@ impl<P: Profile> Engine<P> {
             let is_decided = rumor.state == MemberState::Suspect
                 && !self.cx.table.is_live(rumor.member)
                 && self.incarnation_of(rumor.member) == Some(rumor.incarnation);
-            if outcome != MergeOutcome::Outdated && !is_decided {
+            // Two returning nodes would answer each other's questions with questions.
+            let has_answer =
+                outcome == MergeOutcome::Outdated && !self.cx.table.is_unconfirmed(rumor.member);
+            if !has_answer && !is_decided {
                 continue;
             }
             answer.push(self.full_rumor(rumor.member));

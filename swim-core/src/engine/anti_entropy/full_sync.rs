@@ -2,14 +2,17 @@
 
 use crate::engine::Engine;
 use crate::engine::dissemination::piggyback::rumor_about;
+use crate::engine::membership::absence::question;
 use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin, own_last};
+use crate::engine::membership::table::Record;
 use crate::engine::message::{Dest, MemberIdx, Message, Rumor, Source, Update};
 use crate::engine::output::{Output, Profile, Reason};
 use crate::member::MemberState;
 use crate::time::Time;
 
 impl<P: Profile> Engine<P> {
-    /// Answers a request for all members.
+    /// Answers a request for all members. A node that has not caught up after an absence sends only
+    /// its own record. The peer then asks again, and can relay this node's probes meanwhile.
     pub(crate) fn handle_sync_request<O: Output<P>>(
         &mut self,
         source: &Source<P::Address>,
@@ -20,8 +23,11 @@ impl<P: Profile> Engine<P> {
         self.cx.table.assert_consistent();
         let back = Dest::Address(source.address);
         self.send_event_clock(back, out);
-        let all: Vec<Rumor> =
-            self.cx.table.known().map(|(member, _)| self.full_rumor(member)).collect();
+        if !self.has_whole_list() {
+            let me = self.cx.table.me;
+            return self.gossiper(out).send_record(me, back);
+        }
+        let all: Vec<Rumor> = self.view().map(|(member, _)| self.full_rumor(member)).collect();
         self.cx.transmit(back, Message::Sync(&all), out);
     }
 
@@ -67,7 +73,7 @@ impl<P: Profile> Engine<P> {
         up_to_date.sort_unstable();
         let mut up_to_date = up_to_date.into_iter().peekable();
         let mut missing: Vec<Rumor> = Vec::new();
-        for (member, record) in self.cx.table.known() {
+        for (member, record) in self.view() {
             while up_to_date.next_if(|earlier| *earlier < member).is_some() {}
             if record.is_live() && up_to_date.peek() != Some(&member) {
                 missing.push(self.full_rumor(member));
@@ -78,9 +84,17 @@ impl<P: Profile> Engine<P> {
         }
     }
 
+    /// The members of a full view. It gives each one an address, and so cannot carry a question.
+    fn view(&self) -> impl Iterator<Item = (MemberIdx, &Record)> {
+        self.cx.table.known().filter(|(member, _)| !self.cx.table.is_unconfirmed(*member))
+    }
+
     /// The record of a member with its profile. This function reports a gossiped suspicion without
     /// accusers as Suspect, but [`rumor_about`] reports it as Alive.
     pub(crate) fn full_rumor(&self, member: MemberIdx) -> Rumor {
+        if self.cx.table.is_unconfirmed(member) {
+            return question(member);
+        }
         let suspicions = &self.detection.suspicions;
         let mut rumor =
             rumor_about(member, &self.cx.table, suspicions, &self.membership.forced_leaves);

@@ -95,7 +95,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Sends a member that probes `target` this node's record of it. That member may have missed a
     /// refutation, and would count two outages as one.
     pub(super) fn send_target_record(&mut self, source: &Source<P::Address>, target: MemberIdx) {
-        let record = Rumor { age: None, with_profile: true, ..self.gossiper().rumor(target, 0) };
+        let with_profile = !self.cx.table.is_unconfirmed(target);
+        let record = Rumor { age: None, with_profile, ..self.gossiper().rumor(target, 0) };
         let is_member = source.member.is_some_and(|it| self.cx.table.lives_at(it, source.address));
         if is_member && record.state != MemberState::Left {
             self.gossiper().send_rumor(record, Dest::Address(source.address));

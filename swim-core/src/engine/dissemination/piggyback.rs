@@ -5,6 +5,7 @@ use super::Gossiper;
 use super::broadcast_queue::{SENT, UpdateEntry};
 use crate::config::Config;
 use crate::engine::detection::suspicion::Suspicions;
+use crate::engine::membership::absence::question;
 use crate::engine::membership::force_leave::ForcedLeaves;
 use crate::engine::membership::table::{NOT_QUEUED, Table};
 use crate::engine::message::{Accusers, Dest, MemberIdx, Message, Removal, Rumor};
@@ -60,6 +61,7 @@ const SHORT_QUEUE: usize = 64;
 
 /// The update that other members receive about `member`. A suspicion that is local or has no
 /// accuser is sent as Alive. A confirmed death is sent as Dead while it is still being checked.
+/// An unconfirmed member is sent as a [`question`] in place of Alive.
 #[inline(always)]
 pub(crate) fn rumor_about<P: Profile>(
     member: MemberIdx,
@@ -78,6 +80,9 @@ pub(crate) fn rumor_about<P: Profile>(
     }
     if suspicions.has_confirmed_report(member) {
         state = MemberState::Dead;
+    }
+    if state == MemberState::Alive && table.is_unconfirmed(member) {
+        return question(member);
     }
     let (removal, accusers) = match state {
         MemberState::Suspect => (Removal::No, suspicions.accusers_of(member)),

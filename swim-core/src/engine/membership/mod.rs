@@ -1,5 +1,6 @@
 //! Membership: this node's record of each member, and everything that changes a record.
 
+pub(crate) mod absence;
 pub(crate) mod force_leave;
 pub(crate) mod incarnation;
 pub(crate) mod incarnation_limit;
@@ -18,6 +19,7 @@ pub(crate) mod sample;
 pub(crate) mod table;
 pub(crate) mod tombstones;
 
+use absence::Absence;
 use force_leave::ForcedLeaves;
 use incarnation_limit::IncarnationLimit;
 use join::Join;
@@ -42,6 +44,7 @@ pub(crate) struct Membership<A> {
     pub(crate) name_conflicts: NameConflicts<A>,
     pub(crate) incarnation_limit: IncarnationLimit,
     pub(crate) last_refutation: Time,
+    pub(crate) absence: Absence,
 }
 
 impl<A: Copy + PartialEq> Membership<A> {
@@ -50,6 +53,7 @@ impl<A: Copy + PartialEq> Membership<A> {
             join: Join::new(),
             leave: None,
             last_refutation: Time::ZERO,
+            absence: Absence::new(),
             forced_leaves: ForcedLeaves::default(),
             tombstones: Tombstones::default(),
             reconnect: Reconnect::new(),

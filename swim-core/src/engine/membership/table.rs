@@ -1,5 +1,6 @@
 //! The member table: 24 bytes for each member, and its profile.
 
+use super::absence::Unconfirmed;
 use super::neighbours::Neighbours;
 use super::probe_order::ProbeOrder;
 use super::probe_schedule::ProbeSchedule;
@@ -69,6 +70,7 @@ pub(crate) struct Table<P> {
     /// `None` if this node talks to all members alike.
     pub(crate) neighbours: Option<Box<Neighbours>>,
     pub(crate) view: ViewHash,
+    pub(crate) unconfirmed: Unconfirmed,
     alive: usize,
     suspects: usize,
 }
@@ -84,6 +86,7 @@ impl<P: Profile> Table<P> {
             schedule: None,
             neighbours: None,
             view: ViewHash::default(),
+            unconfirmed: Unconfirmed::NONE,
             alive: 0,
             suspects: 0,
         };
@@ -119,6 +122,13 @@ impl<P: Profile> Table<P> {
 
     pub(crate) fn is_live(&self, member: MemberIdx) -> bool {
         self.get(member).is_some_and(Record::is_live)
+    }
+
+    /// Returns true for another live member about which this node has learned nothing since its
+    /// [absence](super::absence).
+    #[inline]
+    pub(crate) fn is_unconfirmed(&self, member: MemberIdx) -> bool {
+        self.unconfirmed.contains(member) && member != self.me && self.is_live(member)
     }
 
     /// Number of live members, this node included: the `n` of every formula.
@@ -311,6 +321,7 @@ impl<P: Profile> Table<P> {
             debug_assert_eq!(ring.members()[place as usize], member);
             ring.remove(place, moved);
             records[member.0 as usize].place = NONE;
+            self.unconfirmed.remove(member);
             if let Some(neighbours) = &mut self.neighbours {
                 neighbours.remove(member);
             }

@@ -1,0 +1,329 @@
+//! Absence: a node passes on a live member only on evidence from after its own last absence.
+//!
+//! Any member may have ended meanwhile, and the others may have reaped it or never known it. They
+//! cannot check each record, because a real heal looks the same. So the returning node holds back:
+//!
+//! 1. A node is *absent* if too few of its pings were answered for a while. It was cut off, alone
+//!    or with a minority, or it stood still. All other members are then *unconfirmed*.
+//! 2. The ack of a later ping ends the absence. Earlier packets may have waited in a socket, so they
+//!    confirm nothing.
+//! 3. The node then *catches up*: in each period, it compares views with one member and probes a few
+//!    others. An ack confirms a member, and so does a peer's record. The node gives out no member
+//!    list meanwhile, because that would be incomplete.
+//!
+//! An unconfirmed member travels as a [`question`]. It stays unconfirmed until its verdict at most.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::config::Config;
+use crate::engine::Engine;
+use crate::engine::message::{Accusers, MemberIdx, Removal, Rumor, Source};
+use crate::engine::output::{Cause, Output, Profile, Reason};
+use crate::kind::Seq;
+use crate::member::{Incarnation, MemberState};
+use crate::time::Time;
+
+/// Longest time without acks that is no absence. A shorter limit would make more heals expensive.
+const LONGEST_GAP: Duration = Duration::from_secs(30);
+/// Shortest such limit, in probe intervals. Lost packets alone must not reach it.
+const MIN_GAP_INTERVALS: u32 = 5;
+/// A period with an ack makes up for so many. A node is therefore never absent while half of its
+/// periods have one.
+const PERIODS_PER_ACK: u32 = 2;
+/// Maximum number of periods in which a node catches up. Lasting trouble must not block joins.
+const MAX_ROUNDS: u8 = 15;
+
+/// The live members about which this node has learned nothing since its absence.
+#[derive(Debug, Clone)]
+pub(crate) enum Unconfirmed {
+    /// The node is absent. Members that it adds meanwhile are unconfirmed too.
+    All,
+    These(BTreeSet<MemberIdx>),
+}
+
+impl Unconfirmed {
+    pub(crate) const NONE: Self = Self::These(BTreeSet::new());
+
+    #[inline]
+    pub(super) fn contains(&self, member: MemberIdx) -> bool {
+        match self {
+            Self::All => true,
+            Self::These(members) => !members.is_empty() && members.contains(&member),
+        }
+    }
+
+    /// Confirms a member, or drops one that has ended. Does nothing during the absence.
+    #[inline]
+    pub(crate) fn remove(&mut self, member: MemberIdx) {
+        if let Self::These(members) = self
+            && !members.is_empty()
+        {
+            members.remove(&member);
+        }
+    }
+
+    /// Returns the members, but none during the absence.
+    fn after_return(&self) -> impl Iterator<Item = MemberIdx> {
+        let members = if let Self::These(members) = self { Some(members) } else { None };
+        members.into_iter().flatten().copied()
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Present,
+    Absent,
+    CatchingUp(Round),
+}
+
+/// The last request for the unconfirmed members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Round {
+    number: u8,
+    /// The member whose ack has started it.
+    member: MemberIdx,
+    /// Number of members that were unconfirmed then.
+    unconfirmed: usize,
+    /// Whether the next ack starts another round.
+    is_due: bool,
+}
+
+impl Round {
+    /// Returns true if a further round would confirm nobody. Some of the `unconfirmed` members may
+    /// not have failed a probe yet.
+    fn is_final(self, unconfirmed: usize, has_untried: bool) -> bool {
+        match self.number {
+            // The first round also brings the members that have joined meanwhile.
+            0 => false,
+            1 => unconfirmed == 0,
+            MAX_ROUNDS.. => true,
+            _ => unconfirmed == 0 || unconfirmed == self.unconfirmed && !has_untried,
+        }
+    }
+}
+
+/// The measure of this node's absence, and its progress afterwards.
+#[derive(Debug, Clone)]
+pub(crate) struct Absence {
+    phase: Phase,
+    /// The node is absent after this time. Acks move it on.
+    deadline: Time,
+    /// Whether an ack has arrived in this period.
+    has_ack: bool,
+    /// The last sequence number before the last absence.
+    last_stale_seq: u64,
+}
+
+impl Absence {
+    pub(crate) fn new() -> Self {
+        // The first period sets the deadline.
+        Self { phase: Phase::Present, deadline: Time(u64::MAX), has_ack: false, last_stale_seq: 0 }
+    }
+}
+
+/// Returns the longest time without acks that is no absence. Peers must still have the tombstones
+/// of that time.
+fn longest_gap(config: &Config) -> Duration {
+    LONGEST_GAP.min(config.dead_retention / 2).max(config.probe_interval * MIN_GAP_INTERVALS)
+}
+
+/// Returns the update that asks for the receiver's record of a member. It adds no member, because
+/// it has no address. A receiver that knows the member finds the incarnation outdated, and answers.
+pub(crate) fn question(member: MemberIdx) -> Rumor {
+    Rumor {
+        member,
+        state: MemberState::Alive,
+        incarnation: 0,
+        age: Some(0),
+        with_profile: false,
+        accusers: Accusers::default(),
+        removal: Removal::No,
+    }
+}
+
+impl<P: Profile> Engine<P> {
+    /// Makes all other members unconfirmed if this node has become absent. Each call of the engine
+    /// begins with this, because any of them can be the first after a standstill.
+    #[inline]
+    pub(crate) fn notice_absence(&mut self, now: Time) {
+        if now > self.membership.absence.deadline {
+            self.membership.absence = Absence {
+                phase: Phase::Absent,
+                // The ack of a ping from this absence can be outdated by the next one.
+                deadline: now + longest_gap(&self.cx.config),
+                has_ack: false,
+                last_stale_seq: self.detection.probes.last_seq,
+            };
+            self.cx.table.unconfirmed = Unconfirmed::All;
+            self.end_absence_of_single_node();
+        }
+    }
+
+    /// Counts a sleep of the host that the caller's clock does not show.
+    pub(crate) fn record_sleep(&mut self, lasted: Duration) {
+        let deadline = &mut self.membership.absence.deadline;
+        *deadline = deadline.before(lasted);
+    }
+
+    /// A single-node cluster has no record that could be outdated, and gets no acks.
+    fn end_absence_of_single_node(&mut self) {
+        if self.cx.table.others() == 0 {
+            self.membership.absence = Absence::new();
+            self.cx.table.unconfirmed = Unconfirmed::NONE;
+        }
+    }
+
+    /// Moves the deadline on at the start of a period, and lets the next round begin. O(1).
+    pub(crate) fn follow_absence<O: Output<P>>(&mut self, now: Time, out: &mut O) {
+        self.end_absence_of_single_node();
+        if !self.cx.has_listening_clock() {
+            return;
+        }
+        // A node in poor health has long periods.
+        let credit = self.probe_interval() * PERIODS_PER_ACK;
+        let absence = &mut self.membership.absence;
+        if std::mem::take(&mut absence.has_ack) {
+            absence.deadline += credit;
+        }
+        absence.deadline = absence.deadline.min(now + longest_gap(&self.cx.config).max(credit));
+        if let Phase::CatchingUp(round) = &mut absence.phase {
+            round.is_due = true;
+            // The period's own target may be gone, and only acks restore this node's health.
+            let member = round.member;
+            let lacks_members = self.cx.table.unconfirmed.after_return().next().is_some();
+            if lacks_members && self.cx.table.is_live(member) {
+                self.probe(now, member, out);
+            }
+        }
+    }
+
+    /// Handles an ack that names a `member`, after the probes have.
+    #[inline]
+    pub(crate) fn confirm_by_ack<O: Output<P>>(
+        &mut self,
+        now: Time,
+        source: &Source<P::Address>,
+        seq: u64,
+        member: MemberIdx,
+        out: &mut O,
+    ) {
+        let absence = &mut self.membership.absence;
+        let (Seq::Probe(seq) | Seq::TryStream(seq)) = Seq::read(Seq::inquired(seq).unwrap_or(seq))
+        else {
+            return;
+        };
+        let is_fresh = absence.last_stale_seq < seq && seq <= self.detection.probes.last_seq;
+        if !is_fresh || !self.cx.table.is_live(member) {
+            return;
+        }
+        absence.has_ack = true;
+        if absence.phase == Phase::Absent {
+            self.end_absence(now, member);
+        }
+        self.cx.table.unconfirmed.remove(member);
+        if self.membership.absence.phase != Phase::Present {
+            self.catch_up(now, source, member, out);
+        }
+    }
+
+    #[cold]
+    fn end_absence(&mut self, now: Time, member: MemberIdx) {
+        let absence = &mut self.membership.absence;
+        absence.phase =
+            Phase::CatchingUp(Round { number: 0, member, unconfirmed: 0, is_due: true });
+        absence.deadline = now + longest_gap(&self.cx.config);
+        let live = self.cx.table.ring.members().iter().copied();
+        self.cx.table.unconfirmed = Unconfirmed::These(live.collect());
+    }
+
+    /// Probes the sender of a message if this node is absent. Its next period may be seconds away.
+    #[inline]
+    pub(crate) fn probe_after_absence<O: Output<P>>(
+        &mut self,
+        now: Time,
+        sender: Option<MemberIdx>,
+        out: &mut O,
+    ) {
+        if self.membership.absence.phase == Phase::Absent
+            && let Some(sender) = sender.filter(|&it| self.cx.table.is_unconfirmed(it))
+            && self.cx.budget.take_reported_probe()
+        {
+            self.probe(now, sender, out);
+        }
+    }
+
+    /// Asks the member that has just answered about all others, once in a period. O(n).
+    #[cold]
+    fn catch_up<O: Output<P>>(
+        &mut self,
+        now: Time,
+        source: &Source<P::Address>,
+        member: MemberIdx,
+        out: &mut O,
+    ) {
+        let Phase::CatchingUp(last @ Round { is_due: true, .. }) = self.membership.absence.phase
+        else {
+            return;
+        };
+        let mut members = Vec::from_iter(self.cx.table.unconfirmed.after_return());
+        let is_untried = |it: MemberIdx| self.state(it) == Some(MemberState::Alive);
+        if last.is_final(members.len(), members.iter().copied().any(is_untried)) {
+            self.membership.absence.phase = Phase::Present;
+            return;
+        }
+        let (number, unconfirmed) = (last.number + 1, members.len());
+        self.membership.absence.phase =
+            Phase::CatchingUp(Round { number, member, unconfirmed, is_due: false });
+        let is_direct = self.cx.table.lives_at(member, source.address);
+        if let Some(peer) = if is_direct { Some(member) } else { self.bridge(now) } {
+            self.request_unconfirmed(peer, out);
+        }
+        // The first answer usually confirms all that run. Nobody else looks for the rest.
+        while number > 1 && !members.is_empty() && self.cx.budget.take_reported_probe() {
+            let member = members.swap_remove(self.cx.rng.below(members.len()));
+            self.probe(now, member, out);
+        }
+    }
+
+    /// Returns true if the confirmed members are all that this node can find.
+    pub(crate) fn has_whole_list(&self) -> bool {
+        match self.membership.absence.phase {
+            Phase::Present => true,
+            Phase::Absent => false,
+            Phase::CatchingUp(_) => self.cx.table.unconfirmed.after_return().next().is_none(),
+        }
+    }
+
+    /// Returns the members that have not answered since this node's return.
+    pub(crate) fn unconfirmed_suspects(&self) -> impl Iterator<Item = MemberIdx> {
+        let members = self.cx.table.unconfirmed.after_return();
+        members.filter(|&it| self.state(it) == Some(MemberState::Suspect))
+    }
+
+    /// Marks a dead member or an unconfirmed suspect as Left, because a peer has seen it leave at
+    /// this incarnation. The peer has reaped that leave, so nobody needs its gossip.
+    pub(crate) fn accept_missed_leave<O: Output<P>>(
+        &mut self,
+        now: Time,
+        member: MemberIdx,
+        incarnation: Incarnation,
+        reason: Reason,
+        out: &mut O,
+    ) {
+        let Some(record) = self.cx.table.get(member).copied() else { return };
+        let is_silent = record.state() == MemberState::Dead
+            || record.state() == MemberState::Suspect && self.cx.table.is_unconfirmed(member);
+        if is_silent && record.incarnation <= incarnation {
+            let cause = Cause { by: None, reason };
+            self.suspector(out).mark_gone(
+                now,
+                member,
+                MemberState::Left,
+                record.incarnation,
+                cause,
+            );
+            self.gossiper(out).dequeue(member);
+        }
+    }
+}
