@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use swim_core::MemberState;
+use swim_core::{Incarnation, MemberState};
 
 use crate::clock::NodeClock;
 pub use crate::overlay::Overlay;
@@ -74,12 +74,15 @@ pub struct Place {
     /// The Unix time in seconds at which the member went missing. If the caller does not store it,
     /// the member's retention begins again at each start.
     pub missing_since: Option<u64>,
+    /// The incarnation at which the member died or left, if that is known. If the caller does not
+    /// store it, the node cannot show a returning member after a restart that this was a leave.
+    pub incarnation: Option<Incarnation>,
 }
 
 impl Place {
     /// Creates an entry from its stored fields.
     pub fn new(address: SocketAddr, standing: Standing, since: u64) -> Self {
-        Self { address, standing, since, missing_since: None }
+        Self { address, standing, since, missing_since: None, incarnation: None }
     }
 
     /// Returns true if the member was live before an earlier restart, and was awaited in vain.
@@ -91,7 +94,7 @@ impl Place {
     /// Returns the entry of a member that went missing at `time`, for the run with this epoch.
     pub(crate) fn missing(address: SocketAddr, epoch: u32, time: SystemTime) -> Self {
         let missing_since = Some(unix_seconds(time));
-        Self { address, standing: Standing::Live, since: missing_mark(epoch), missing_since }
+        Self { missing_since, ..Self::new(address, Standing::Live, missing_mark(epoch)) }
     }
 
     /// Returns true if the member was still missing at the end of the run with this epoch.

@@ -1,6 +1,6 @@
 //! Detects that the node stood still: its process was paused, starved or suspended.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use swim_core::Time;
 
@@ -15,6 +15,8 @@ const MIN_STANDSTILL: Duration = Duration::from_secs(1);
 pub(crate) struct WakeUp {
     /// Its length, and how often this node had refuted an accusation before.
     standstill: Option<(Duration, u64)>,
+    /// The last reading of both clocks.
+    clocks: Option<(Instant, SystemTime)>,
 }
 
 impl WakeUp {
@@ -35,6 +37,19 @@ impl WakeUp {
         }
         self.standstill = Some((lasted, env.protocol.stats().own_refutations));
         Some(lasted)
+    }
+
+    /// Notices that the host has slept. On Linux and macOS, only the system clock shows
+    /// that. A clock that is set forward looks the same, and costs one comparison of views.
+    pub(crate) fn detect_sleep(&mut self, env: &mut Env) {
+        let time = env.clock.system_time();
+        let Some((before, time_before)) = self.clocks.replace((env.now, time)) else { return };
+        let passed = time.duration_since(time_before).unwrap_or_default();
+        let lasted = passed.saturating_sub(env.now - before);
+        if lasted >= MIN_STANDSTILL {
+            env.protocol.record_sleep(lasted);
+            env.unlisted.sleep = Some((env.now, lasted));
+        }
     }
 
     /// Logs the standstill, after the packets that have waited show its consequences.

@@ -27,7 +27,8 @@
 //! | 6 | series | epoch of the first start since a release without this record has run |
 //!
 //! A live member whose time is 2^64 - 1 less a boot epoch [is missing](Place::is_missing). A
-//! further field says since when. Releases before 0.7.0 drop that field at their start.
+//! further field says since when. Releases before 0.7.0 drop that field at their start. Likewise,
+//! releases before 0.8.0 drop the [incarnation](Place::incarnation) of a member that died or left.
 //!
 //! Unknown kinds and fields are skipped, so that older releases can read files of newer ones. A
 //! file with another major version in its header is rejected.

@@ -36,8 +36,9 @@ impl State {
                 self.members.get(name).is_some_and(|it| {
                     // A death or a leave keeps its first time. A live member gets the latest one, which
                     // outdates the leaves that peers have stored before.
-                    let is_same_state =
-                        it.address == place.address && it.standing == place.standing;
+                    let is_same_state = it.address == place.address
+                        && it.standing == place.standing
+                        && it.incarnation >= place.incarnation;
                     it == place || is_same_state && it.standing != Standing::Live
                 })
             }

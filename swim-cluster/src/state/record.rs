@@ -68,6 +68,8 @@ struct MemberBody {
     since: u64,
     #[prost(uint64, optional, tag = "5")]
     missing_since: Option<u64>,
+    #[prost(uint64, optional, tag = "6")]
+    incarnation: Option<u64>,
 }
 
 /// A stored member with its name.
@@ -135,6 +137,7 @@ impl From<&Remembered> for MemberBody {
             },
             since: member.place.since,
             missing_since: member.place.missing_since,
+            incarnation: member.place.incarnation,
         }
     }
 }
@@ -151,6 +154,7 @@ impl MemberBody {
         };
         let mut place = Place::new(address, standing, self.since);
         place.missing_since = self.missing_since;
+        place.incarnation = self.incarnation;
         Some(Remembered { name: self.name, place })
     }
 }
@@ -161,7 +165,8 @@ mod tests {
 
     fn each() -> Vec<Record> {
         let texts = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), value.to_owned())]);
-        let place = Place::new("[::1]:7946".parse().unwrap(), Standing::Left, 7);
+        let mut place = Place::new("[::1]:7946".parse().unwrap(), Standing::Left, 7);
+        place.incarnation = Some(0);
         let mut missing = Place::new(place.address, Standing::Live, u64::MAX - 3);
         missing.missing_since = Some(5);
         vec![

@@ -2,7 +2,8 @@
 //! there.
 //!
 //! As a result, the protocol sends only to addresses that answered, came by stream, are stored,
-//! or are seeds.
+//! or are seeds. A process that this node saw leave must always answer first, because the peer may
+//! have missed the leave.
 
 use std::cmp::Ordering;
 use std::net::SocketAddr;
@@ -69,6 +70,7 @@ impl NewAddresses {
         // Like a stream, the answer to a question shows that the sender has its address.
         let by_stream =
             matches!(packet.via, Via::Request | Via::IdentifiedSender { is_live: false });
+        let is_answer = matches!(packet.via, Via::Answer { .. });
         let is_member = !by_stream && env.is_validated(&from);
         let reporter = if is_member { Reporter::Member } else { Reporter::Unvalidated };
         let is_member_stream = by_stream && env.is_member_stream(from);
@@ -98,6 +100,11 @@ impl NewAddresses {
         };
         let mut from_unknown = Vec::new();
         messages.retain_updates(|update| {
+            let has_left = env.unlisted.has_left(update.id, update.incarnation)
+                && env.protocol.held_record(update.id).is_none();
+            if is_answer && !has_left {
+                return true;
+            }
             restore_last_address(&env.protocol, update);
             let Some(address) = new_address(&env.protocol, update) else { return true };
             let location = env.location(update.id, address);
@@ -109,7 +116,7 @@ impl NewAddresses {
                 is_member_stream || is_stored_suspect || is_about_sender(env, update.id, address);
             // If the transport has another peer at this address, a ping decides. The member may
             // just have taken the address over.
-            if is_accepted && location != Location::Contradicted {
+            if is_accepted && !has_left && location != Location::Contradicted {
                 return true;
             }
             if has_answered(challenges, address, update.id) {
@@ -128,12 +135,13 @@ impl NewAddresses {
                 from_unknown.push(update.to_update());
                 return false;
             }
-            if location == Location::Confirmed || is_authenticated && location == Location::Unknown
-            {
+            let is_located = location == Location::Confirmed
+                || is_authenticated && location == Location::Unknown;
+            if is_located && !has_left {
                 return true;
             }
             let pending = PendingUpdate { from, by_stream, reporter, update: as_alive(update) };
-            let can_be_logged = pending.can_be_logged();
+            let can_be_logged = pending.can_be_logged() && !has_left;
             match self.validation.hold_back(challenges, address, pending, budget, now) {
                 HoldResult::Pending { displaced } => {
                     env.counters.claims_dropped += displaced as u64;
@@ -183,6 +191,9 @@ impl NewAddresses {
                 env.counters.claims_refused_unproven += updates.len() as u64;
                 for pending in updates {
                     let update = UpdateRef::from(&pending.update);
+                    if env.unlisted.has_left(update.id, update.incarnation) {
+                        continue;
+                    }
                     if pending.can_be_logged() && new_address(&env.protocol, &update).is_some() {
                         admission.log_unanswered(update.id, to, pending.from, now);
                     }

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use swim_core::{
     ActionRef, EventKind, GossipAction, MemberEvent, MemberState, MessageRef, Reason,
@@ -16,7 +15,6 @@ use crate::guard::rules::{FollowUp, has_gone_member, is_forced_leave, rule, upda
 use crate::node::NodeCore;
 use crate::outbox::origin::Origin;
 use crate::queries;
-use crate::unlisted::Absence;
 
 /// A longer list of actions frees its memory, as after the view of a large cluster.
 const KEPT_ACTIONS: usize = 64;
@@ -98,8 +96,7 @@ impl NodeCore {
     /// Notes the leaves in `message` of members that the protocol does not know, and so ignores.
     fn resolve_left_members(&mut self, message: MessageRef<'_>) {
         for update in updates(message).filter(|it| it.state == MemberState::Left) {
-            let absence = if is_forced_leave(&update) { Absence::Removed } else { Absence::Left };
-            self.env.unlisted.resolve(update.id, absence, Duration::ZERO);
+            self.env.unlisted.record_leave(update.id, update.incarnation, is_forced_leave(&update));
         }
     }
 

@@ -10,13 +10,14 @@
 //! A peer that knows the cluster also confirms that the awaited members are absent. Further waiting
 //! would teach the asker nothing, so its clients get the same answers as those of the peer.
 //!
-//! Each frame is a byte for its kind. In a question and an answer, [`Item`]s follow.
+//! Each frame is a byte for its kind. In a question and an answer, [`Item`]s follow. A frame with
+//! [`missed_leaves`] answers for the failed members in a question.
 
 use std::time::{Duration, Instant};
 
 use swim_core::{MemberId, MemberState};
 
-use super::Absence;
+use super::{Absence, missed_leaves};
 use crate::event::MemberEvent;
 use crate::extension::{Context, Extension, ExtensionId, INQUIRY, Need};
 use crate::view::member_view::MemberView;
@@ -24,16 +25,19 @@ use crate::view::member_view::MemberView;
 const QUESTION: u8 = 0;
 const ANSWER: u8 = 1;
 const CONFIRMATION: u8 = 2;
+const LEAVES: u8 = 3;
 /// The states in the order of their numbers on the wire.
 const STATES: [Absence; 5] =
     [Absence::Awaited, Absence::Missing, Absence::Failed, Absence::Left, Absence::Removed];
 
-/// Pause between two questions while members are awaited.
+/// Pause between two questions while members are awaited, or unconfirmed ones are suspected.
 const QUICK_PAUSE: Duration = Duration::from_millis(500);
 /// The pause afterwards, and the bytes after which a question takes no further name. A mass failure
 /// then costs about 30 bytes a second.
 const PAUSE: Duration = Duration::from_secs(10);
 const SHORT_QUESTION: usize = 256;
+/// Time for the members to take a returning node back. Until then, they ignore its questions.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
 /// The questions of this node, and its answers to those of others.
 #[derive(Default)]
@@ -57,7 +61,7 @@ struct Item<'a> {
 fn is_news(own: Absence, reported: Absence) -> bool {
     match reported {
         Absence::Removed => own.is_expected(),
-        // The member may have come back and failed since that peer has seen it.
+        // The member may have come back and failed since. Only `missed_leaves` rules that out.
         Absence::Left | Absence::Expired => matches!(own, Absence::Awaited | Absence::Missing),
         // This node first has to try the member itself.
         Absence::Failed => own == Absence::Missing,
@@ -133,6 +137,27 @@ fn has_questions(cx: &Context<'_>) -> bool {
     cx.unlisted().has_unseen() || !cx.unlisted().failed.is_empty()
 }
 
+/// Asks a peer whether members in the protocol's table have left, from a random one on.
+fn ask_about_listed(cx: &mut Context<'_>, peer: &MemberId) {
+    let (random, room) = (cx.random() as usize, cx.max_datagram_frame());
+    let room = if missed_leaves::is_urgent(cx) { room } else { room.min(SHORT_QUESTION) };
+    let (names, mut frame) = (missed_leaves::candidates(cx), vec![QUESTION]);
+    let (before, after) = names.split_at(random % names.len().max(1));
+    for name in after.iter().chain(before) {
+        let len = frame.len();
+        let returned = cx.members().views().get(name).and_then(MemberView::last_return);
+        let age = returned.map_or(Duration::ZERO, |it| cx.unlisted().time_since(it));
+        push_item(&mut frame, Item { name, absence: Absence::Failed, age });
+        if frame.len() > room && len > 1 {
+            frame.truncate(len);
+            break;
+        }
+    }
+    if frame.len() > 1 {
+        let _ = cx.deliver(peer, &frame, Need::BestEffort);
+    }
+}
+
 impl Inquiry {
     /// Asks a peer about the next members in turn.
     fn ask(&mut self, cx: &mut Context<'_>, peer: &MemberId) {
@@ -146,7 +171,7 @@ impl Inquiry {
             let len = frame.len();
             // The death is no measure: after an outage, this node's verdict follows the removal.
             let returned = cx.unlisted().failed.get(name).and_then(MemberView::last_return);
-            let age = cx.now() - returned.unwrap_or(entry.since);
+            let age = cx.unlisted().time_since(returned.unwrap_or(entry.since));
             push_item(&mut frame, Item { name, absence: entry.absence, age });
             if frame.len() > room && len > 1 {
                 frame.truncate(len);
@@ -168,8 +193,11 @@ impl Inquiry {
         if can_confirm(cx, question) {
             let _ = cx.deliver(peer, &[CONFIRMATION], Need::BestEffort);
         }
-        let mut frame = vec![ANSWER];
+        let (mut frame, mut leaves) = (vec![ANSWER], vec![LEAVES]);
         for asked in items(question) {
+            if asked.absence == Absence::Failed {
+                missed_leaves::report(cx, asked.name, asked.age, &mut leaves);
+            }
             match report(cx, asked).filter(|it| is_news(asked.absence, it.absence)) {
                 // It travels as an old failure, so that it still guards a change of keys. The leave
                 // is for an asker that ignores this failure.
@@ -181,7 +209,7 @@ impl Inquiry {
                 None => {}
             }
         }
-        if frame.len() > 1 {
+        for frame in [frame, leaves].into_iter().filter(|it| it.len() > 1) {
             let _ = cx.deliver(peer, &frame, Need::BestEffort);
         }
     }
@@ -213,6 +241,7 @@ impl Extension for Inquiry {
             _ if frame.len() > usize::from(u16::MAX) => {}
             Some((&QUESTION, question)) => Self::answer(cx, from, question),
             Some((&ANSWER, answer)) => self.handle_answer(cx, from, answer),
+            Some((&LEAVES, answer)) => missed_leaves::handle_answer(cx, answer),
             Some((&CONFIRMATION, _)) => cx.unlisted_mut().is_confirmed = true,
             _ => {}
         }
@@ -222,6 +251,10 @@ impl Extension for Inquiry {
         if has_questions(cx) {
             cx.wake_at(self.next_question.unwrap_or(cx.now()));
         }
+        // Not at once, because all members see a death at the same time.
+        if missed_leaves::has_questions(cx) {
+            cx.wake_at(cx.now() + if missed_leaves::is_urgent(cx) { FIRST_PAUSE } else { PAUSE });
+        }
     }
 
     fn has_fill(&self) -> bool {
@@ -229,13 +262,18 @@ impl Extension for Inquiry {
     }
 
     fn on_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
-        if !has_questions(cx) || cx.members().live_count() <= 1 {
+        let has_listed = missed_leaves::has_questions(cx);
+        if !has_questions(cx) && !has_listed || cx.members().live_count() <= 1 {
             return None;
         }
         if let Some(peer) = cx.sample_peer() {
             self.ask(cx, &peer);
+            if has_listed {
+                ask_about_listed(cx, &peer);
+            }
         }
-        let pause = if cx.unlisted().has_awaited() { QUICK_PAUSE } else { PAUSE };
+        let is_urgent = cx.unlisted().has_awaited() || missed_leaves::is_urgent(cx);
+        let pause = if is_urgent { QUICK_PAUSE } else { PAUSE };
         self.next_question = Some(cx.now() + pause);
         self.next_question
     }

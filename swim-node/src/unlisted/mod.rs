@@ -11,9 +11,11 @@
 //!
 //! A member loses its entry when it is live again. No entry counts for a ring, and only a failed
 //! member for a quorum. [`wait`] decides when an awaited member is missing, and [`inquiry`] asks
-//! other members for the other steps that this node has not seen.
+//! other members for the other steps that this node has not seen. Only [`missed_leaves`] can turn a
+//! failure into a leave.
 
 pub(crate) mod inquiry;
+mod missed_leaves;
 pub(crate) mod removal;
 mod table;
 pub(crate) mod wait;
@@ -22,7 +24,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use swim_core::{EventKind, MemberEvent as ProtocolEvent, MemberState};
+use swim_core::{EventKind, Incarnation, MemberEvent as ProtocolEvent, MemberState, has_restarted};
 
 use crate::access::Allowed;
 use crate::clock::NodeClock;
@@ -68,6 +70,8 @@ pub(crate) struct Unlisted {
     pub(crate) has_changed: bool,
     /// The steps that the data directory lacks. It has those that the protocol has seen.
     pub(crate) unstored: Vec<Change>,
+    /// The end and the length of the host's last sleep, which the node's clock does not show.
+    pub(crate) sleep: Option<(Instant, Duration)>,
     /// Whether a limit has evicted an entry.
     has_evicted: bool,
     /// The latest death among the evicted members that were still listed as failed.
@@ -95,6 +99,7 @@ impl Unlisted {
             wait: None,
             has_changed: false,
             unstored: Vec::new(),
+            sleep: None,
             has_evicted: false,
             evicted_death: None,
             started: clock.now(),
@@ -117,13 +122,14 @@ impl Unlisted {
                 }
                 Standing::Live => Absence::Awaited,
                 Standing::Dead => {
-                    self.add_failed(MemberView::dead(name, place, &self.clock));
+                    self.add_failed(MemberView::dead(name, place, &self.clock), place.incarnation);
                     continue;
                 }
                 Standing::Left => Absence::Left,
                 Standing::Removed => Absence::Removed,
             };
-            self.put(name, Entry { address: place.address, absence, since });
+            let Place { address, incarnation, .. } = *place;
+            self.put(name, Entry { address, absence, since, incarnation });
         }
         self.expire(self.started);
         self.wait = Some(Wait::new(pause, &self.wanted(), self.started));
@@ -141,15 +147,16 @@ impl Unlisted {
         }
     }
 
-    fn add_failed(&mut self, member: MemberView) {
+    fn add_failed(&mut self, member: MemberView, incarnation: Option<Incarnation>) {
         let (name, now) = (member.name.clone(), self.clock.now());
         let (address, since) = (member.address, member.changed_at().unwrap_or(now));
+        let entry = Entry { address, absence: Absence::Failed, since, incarnation };
         if now - since >= self.failed_retention {
-            return self.put(&name, Entry { address, absence: Absence::Expired, since });
+            return self.put(&name, Entry { absence: Absence::Expired, ..entry });
         }
         self.failed.put(member);
         self.has_changed = true;
-        self.put(&name, Entry { address, absence: Absence::Failed, since });
+        self.put(&name, entry);
     }
 
     /// Follows an event of another member. `last` returns its record before the event.
@@ -159,10 +166,12 @@ impl Unlisted {
         last: impl FnOnce() -> Option<&'m MemberView>,
     ) {
         let (name, address) = (event.member.as_str(), event.address);
+        let incarnation = Some(event.incarnation);
         if event.reason.is_removal() {
-            self.set(name, address, Absence::Removed, Duration::ZERO);
+            self.set(name, address, Absence::Removed, Duration::ZERO, incarnation);
         } else if event.state == Some(MemberState::Left) {
-            self.put(name, Entry { address, absence: Absence::Left, since: self.clock.now() });
+            let since = self.clock.now();
+            self.put(name, Entry { address, absence: Absence::Left, since, incarnation });
         } else if event.kind != EventKind::Forgotten {
             if self.table.remove(name).is_some() {
                 self.has_changed |= self.failed.remove(name);
@@ -170,31 +179,54 @@ impl Unlisted {
         } else if event.old_state == Some(MemberState::Dead)
             && let Some(member) = last()
         {
-            self.add_failed(member.clone());
+            self.add_failed(member.clone(), incarnation);
         }
     }
 
     /// Notes that an expected member has failed, left or was removed, `age` ago. Returns false for
     /// any other member.
     pub(crate) fn resolve(&mut self, name: &str, absence: Absence, age: Duration) -> bool {
-        let address = self.expected_address(name);
-        address.inspect(|address| self.set(name, *address, absence, age)).is_some()
+        let entry = self.table.get(name).filter(|it| it.absence.is_expected());
+        entry.inspect(|it| self.set(name, it.address, absence, age, it.incarnation)).is_some()
     }
 
-    fn set(&mut self, name: &str, address: SocketAddr, absence: Absence, age: Duration) {
+    /// Notes that an expected member has left at this incarnation. A later failure stays, unless an
+    /// operator has forced the leave.
+    pub(crate) fn record_leave(&mut self, name: &str, incarnation: Incarnation, is_forced: bool) {
+        let Some(entry) = self.table.get(name).filter(|it| it.absence.is_expected()) else {
+            return;
+        };
+        let incarnation = Some(incarnation);
+        if is_forced || entry.incarnation <= incarnation {
+            let absence = if is_forced { Absence::Removed } else { Absence::Left };
+            self.set(name, entry.address, absence, Duration::ZERO, incarnation);
+        }
+    }
+
+    fn set(
+        &mut self,
+        name: &str,
+        address: SocketAddr,
+        absence: Absence,
+        age: Duration,
+        incarnation: Option<Incarnation>,
+    ) {
         let time = self.clock.system_time().checked_sub(age).unwrap_or(UNIX_EPOCH);
-        let place = match absence {
+        let mut place = match absence {
             Absence::Awaited | Absence::Missing => Place::missing(address, self.epoch, time),
             Absence::Failed | Absence::Expired => Place::at_time(address, Standing::Dead, time),
             Absence::Left => Place::at_time(address, Standing::Left, time),
             Absence::Removed => Place::at_time(address, Standing::Removed, time),
         };
+        place.incarnation = incarnation;
         self.unstored.push(Change::Member { name: name.to_owned(), place });
         match place.standing {
-            Standing::Dead => self.add_failed(MemberView::dead(name, &place, &self.clock)),
+            Standing::Dead => {
+                self.add_failed(MemberView::dead(name, &place, &self.clock), incarnation);
+            }
             _ => {
                 let since = self.clock.now().checked_sub(age).unwrap_or(self.started);
-                self.put(name, Entry { address, absence, since });
+                self.put(name, Entry { address, absence, since, incarnation });
             }
         }
     }
@@ -277,6 +309,18 @@ impl Unlisted {
 impl Unlisted {
     pub(crate) fn absence(&self, name: &str) -> Option<Absence> {
         self.table.get(name).map(|entry| entry.absence)
+    }
+
+    /// Returns the age of an instant as a peer would measure it.
+    fn time_since(&self, earlier: Instant) -> Duration {
+        let slept = self.sleep.filter(|(woken, _)| *woken > earlier).map(|(_, lasted)| lasted);
+        (self.clock.now() - earlier).saturating_add(slept.unwrap_or_default())
+    }
+
+    /// Returns true if this node has evidence that the process with this incarnation has left.
+    pub(crate) fn has_left(&self, name: &str, incarnation: Incarnation) -> bool {
+        let entry = self.table.get(name).filter(|it| it.absence == Absence::Left);
+        entry.and_then(|it| it.incarnation).is_some_and(|left| !has_restarted(left, incarnation))
     }
 
     /// Returns true if a former member without an entry has left or expired. This node has then

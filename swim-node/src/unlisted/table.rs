@@ -6,6 +6,8 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use swim_core::Incarnation;
+
 use crate::stored::MAX_GONE;
 
 /// The reason why the protocol does not list a member as live.
@@ -48,6 +50,8 @@ pub(super) struct Entry {
     pub(super) absence: Absence,
     /// When it died, left or went missing. For an awaited member, when it last became live.
     pub(super) since: Instant,
+    /// The incarnation at which it died or left. A guess has none.
+    pub(super) incarnation: Option<Incarnation>,
 }
 
 #[derive(Debug, Default)]
@@ -161,7 +165,8 @@ mod tests {
         for number in 0..6_000 {
             let since = start + Duration::from_secs(number.into());
             let absence = states[usize::from(number / 2_000)];
-            table.insert(&format!("n{number}"), Entry { address: address(number), absence, since });
+            let entry = Entry { address: address(number), absence, since, incarnation: None };
+            table.insert(&format!("n{number}"), entry);
         }
         assert_eq!(states.map(|it| table.count(it)), [1_024, 1_024, 2_000]);
         assert!(table.get("n975").is_none() && table.get("n976").is_some());

@@ -227,10 +227,11 @@ impl MemberView {
         self.presence.observed()?.recovered()
     }
 
-    /// Returns when a dead member had last joined, restarted or refuted, if this node has seen that.
+    /// Returns when the member last joined, restarted or refuted, if this node has seen that.
     pub(crate) fn last_return(&self) -> Option<Instant> {
-        let [joined, _] = self.presence.observed()?.former().last()?;
-        self.recovered().max(Some(*joined))
+        let seen = self.presence.observed()?;
+        let joined = if self.state.is_live() { seen.live_since } else { seen.former().last()?[0] };
+        self.recovered().max(Some(joined))
     }
 }
 

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 #![expect(clippy::disallowed_methods, reason = "tests need a first instant")]
 
+mod absence;
 mod datagram_joins;
 mod extensions;
 mod guard;

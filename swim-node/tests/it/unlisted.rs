@@ -167,7 +167,7 @@ fn frames() -> impl Strategy<Value = Vec<u8>> {
         let name = name(member).into_bytes();
         [&[state][..], &age.to_be_bytes(), &[name.len() as u8], &name].concat()
     });
-    let frame = (0..3_u8, prop::collection::vec(item, 0..8), bytes(12));
+    let frame = (0..4_u8, prop::collection::vec(item, 0..8), bytes(12));
     prop_oneof![
         bytes(300),
         frame.prop_map(|(kind, items, end)| [vec![kind], items.concat(), end].concat())

@@ -52,14 +52,16 @@ fn config(number: usize, source: &mut Source<'_>) -> Config {
     config
 }
 
-/// Returns a datagram with a nearly well-formed frame: its kind, and then states, ages and names.
+/// Returns a datagram with a nearly well-formed frame: its kind, and then states, numbers and names.
 fn packet(source: &mut Source<'_>) -> BytesMut {
     let mut frame = BytesMut::new();
-    frame.put_u8(source.below(3) as u8);
+    let kind = source.below(4) as u8;
+    frame.put_u8(kind);
     for _ in 0..source.below(8) {
         let name = format!("n{}", source.below(NAMES));
         frame.put_u8(source.below(6) as u8);
-        frame.put_u32(source.number() as u32);
+        // A leave has an incarnation in place of an age.
+        frame.put_uint(source.number(), if kind == 3 { 8 } else { 4 });
         frame.put_u8(name.len() as u8);
         frame.put_slice(name.as_bytes());
     }

@@ -1,0 +1,348 @@
+//! A node that was cut off or asleep revives no member, and learns which ones have left.
+
+use std::cell::Cell;
+use std::ops::Range;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use swim_node::stored::{Change, Place, Standing, Stored};
+use swim_node::swim_core::{EventKind, MemberState, Reason};
+use swim_node::{Config, Event, NodeCore};
+
+use crate::support::{Cluster, SECOND, addr, config};
+
+const MINUTE: Duration = Duration::from_secs(60);
+/// Outlasts the tombstones of [`member`].
+const LONG: Duration = Duration::from_secs(100);
+const SIZE: usize = 6;
+/// The host of the member that ends.
+const LAST: usize = SIZE - 1;
+
+fn member(number: usize) -> Config {
+    let mut config = config(number);
+    // A node without any extension announces none, and so is asked nothing.
+    config.requests = true;
+    config.options.dead_retention = 60_000;
+    // A crash would have no sign: this network closes no watch.
+    config.crash_evidence = false;
+    config.stored = Some(Stored::default());
+    config
+}
+
+/// Returns the settings of a later process on a host. It joins through `seed`.
+fn later(number: usize, name: &str, seed: usize) -> Config {
+    let mut config = member(number);
+    (config.name, config.seeds) = (name.to_owned(), vec![addr(seed).to_string()]);
+    config.started += 100 * MINUTE;
+    config
+}
+
+impl Cluster {
+    /// Replaces the process on a host, and returns the former one.
+    fn replace(&mut self, number: usize, config: Config) -> NodeCore {
+        std::mem::replace(&mut self.nodes[number], NodeCore::new(config, self.now).unwrap())
+    }
+
+    /// Takes a node off its host. A single node of another cluster keeps the place.
+    fn take(&mut self, number: usize) -> NodeCore {
+        self.replace(number, stand_in(number))
+    }
+
+    fn leave(&mut self, number: usize) {
+        self.nodes[number].leave(self.now);
+        self.run(2 * SECOND);
+        self.take(number);
+    }
+
+    /// Cuts some hosts off while `meanwhile` runs the others.
+    fn cut(&mut self, hosts: Range<usize>, meanwhile: impl FnOnce(&mut Self)) {
+        let mut side = Self { now: self.now, ..Self::unconnected([]) };
+        for number in 0..self.nodes.len() {
+            let stand_in = NodeCore::new(stand_in(number), self.now).unwrap();
+            side.nodes.push(if hosts.contains(&number) { self.take(number) } else { stand_in });
+        }
+        meanwhile(self);
+        side.run(self.now - side.now);
+        self.nodes[hosts.clone()].swap_with_slice(&mut side.nodes[hosts]);
+        self.events.clear();
+    }
+
+    /// Stops the timers of `n0` while `meanwhile` runs the others.
+    fn pause(&mut self, meanwhile: impl FnOnce(&mut Self)) {
+        let paused = self.take(0);
+        meanwhile(self);
+        self.nodes[0] = paused;
+        self.events.clear();
+    }
+
+    /// Returns the hosts that have reported such an event of `n5` since the return.
+    fn reporters(&self, kind: EventKind) -> Vec<usize> {
+        let is_match = |event: &Event| matches!(event, Event::Member(it) if it.kind == kind && it.name == "n5");
+        self.events.iter().filter(|(_, event)| is_match(event)).map(|(host, _)| *host).collect()
+    }
+
+    fn lists_as_dead(&self, host: usize) -> bool {
+        let members = self.nodes[host].members();
+        let is_dead = members.get("n5").is_some_and(|it| it.state == MemberState::Dead);
+        is_dead || members.get_failed("n5").is_some()
+    }
+
+    #[track_caller]
+    fn assert_whole_without_last(&self) {
+        assert_eq!(self.reporters(EventKind::Joined), [], "these have revived the member");
+        for node in &self.nodes[..LAST] {
+            assert_eq!(node.members().live_count(), LAST);
+            assert_eq!(node.members().count(MemberState::Alive), LAST);
+        }
+    }
+
+    /// Returns what the data directory of a host has.
+    fn stored(&self, host: usize) -> Stored {
+        let mut stored = Stored::default();
+        for (_, event) in self.events.iter().filter(|(number, _)| *number == host) {
+            if let Event::Store(Change::Member { name, place }) = event {
+                stored.members.insert(name.clone(), *place);
+            }
+        }
+        stored
+    }
+
+    /// Restarts the hosts 1 to 4 one by one. `change` edits their stored entries of `n5`.
+    fn restart_others(&mut self, change: impl Fn(&mut Place)) {
+        for host in 1..LAST {
+            let mut config = later(host, &format!("n{host}"), host % (LAST - 1) + 1);
+            let mut stored = self.stored(host);
+            change(stored.members.get_mut("n5").unwrap());
+            config.stored = Some(stored);
+            self.replace(host, config);
+            self.run(2 * SECOND);
+        }
+    }
+
+    /// Replaces the hosts from `first` to 4 by new members, one by one. They have `n0` as a seed.
+    fn replace_others(&mut self, first: usize, adjust: impl Fn(&mut Config)) {
+        for host in first..LAST {
+            self.leave(host);
+            let seed = if host == first { LAST - 1 } else { first };
+            let mut config = later(host, &format!("new{host}"), seed);
+            config.seeds.push(addr(0).to_string());
+            adjust(&mut config);
+            self.replace(host, config);
+            self.run(2 * SECOND);
+        }
+    }
+}
+
+fn stand_in(number: usize) -> Config {
+    let mut config = config(number);
+    (config.cluster, config.seeds) = ("other".to_owned(), Vec::new());
+    config
+}
+
+fn running(config: impl Fn(usize) -> Config) -> Cluster {
+    let mut cluster = Cluster::new((0..SIZE).map(config));
+    cluster.run(10 * SECOND);
+    cluster
+}
+
+fn leave_and_forget(cluster: &mut Cluster) {
+    cluster.leave(LAST);
+    cluster.run(LONG);
+}
+
+#[test]
+fn returning_node_learns_of_a_leave() {
+    for is_paused in [false, true] {
+        let mut cluster = running(member);
+        match is_paused {
+            true => cluster.pause(leave_and_forget),
+            false => cluster.cut(0..1, leave_and_forget),
+        }
+        cluster.run(MINUTE);
+        cluster.assert_whole_without_last();
+        assert_eq!(cluster.reporters(EventKind::Died), [], "paused: {is_paused}");
+        assert_eq!(cluster.reporters(EventKind::Left), [0], "paused: {is_paused}");
+    }
+}
+
+#[test]
+fn returning_node_reports_a_crash() {
+    let mut cluster = running(member);
+    cluster.pause(|others| {
+        others.take(LAST);
+        others.run(LONG);
+    });
+    cluster.run(MINUTE);
+    cluster.assert_whole_without_last();
+    assert_eq!(cluster.reporters(EventKind::Died), [0]);
+    assert!(cluster.lists_as_dead(0));
+}
+
+#[test]
+fn returning_node_learns_of_a_forced_leave() {
+    let mut cluster = running(member);
+    cluster.pause(|others| {
+        others.take(LAST);
+        others.nodes[1].force_leave(others.now, &"n5".into(), false).unwrap();
+        others.run(LONG);
+    });
+    cluster.run(MINUTE);
+    cluster.assert_whole_without_last();
+    let is_removal = |it: &Event| matches!(it, Event::Member(it) if it.reason == Reason::Removed);
+    assert!(cluster.events.iter().any(|(host, event)| *host == 0 && is_removal(event)));
+    assert!(!cluster.lists_as_dead(0));
+}
+
+#[test]
+fn returning_group_turns_its_verdict_into_a_leave() {
+    let mut cluster = running(member);
+    cluster.cut(0..2, |others| {
+        others.leave(LAST);
+        others.run(20 * SECOND);
+    });
+    assert!(cluster.lists_as_dead(0) && cluster.lists_as_dead(1));
+    cluster.run(40 * SECOND);
+    cluster.assert_whole_without_last();
+    assert!(!cluster.lists_as_dead(0) && !cluster.lists_as_dead(1));
+}
+
+#[test]
+fn minority_with_a_long_pause_revives_nobody() {
+    let tolerate = |config: &mut Config| config.tolerate_pause = Some(10 * MINUTE);
+    let mut cluster = running(|number| {
+        let mut config = member(number);
+        tolerate(&mut config);
+        config
+    });
+    cluster.cut(0..2, |others| {
+        others.leave(LAST);
+        others.replace_others(2, tolerate);
+        others.run(2 * LONG);
+    });
+    cluster.run(2 * MINUTE);
+    assert_eq!(cluster.reporters(EventKind::Joined), []);
+    assert_eq!(cluster.nodes[2].members().count(MemberState::Alive), LAST);
+}
+
+#[test]
+fn replaced_cluster_gets_no_retired_member() {
+    let mut cluster = running(member);
+    cluster.cut(0..1, |others| {
+        others.leave(LAST);
+        others.replace_others(1, |_| {});
+        others.run(MINUTE);
+    });
+    cluster.run(2 * MINUTE);
+    cluster.assert_whole_without_last();
+    assert!(cluster.lists_as_dead(0), "no peer has seen the leave");
+}
+
+#[test]
+fn sleep_without_monotonic_time_is_an_absence() {
+    thread_local!(static SLEPT: Cell<Duration> = const { Cell::new(Duration::ZERO) });
+    fn system_time() -> SystemTime {
+        UNIX_EPOCH + 100 * SECOND + SLEPT.get()
+    }
+    let mut cluster = running(|number| {
+        let mut config = member(number);
+        config.system_clock = Some(system_time);
+        config
+    });
+    // On the sleeper's monotonic clock, this is too short for an absence.
+    cluster.pause(|others| {
+        others.leave(LAST);
+        others.replace_others(1, |_| {});
+    });
+    SLEPT.set(10 * MINUTE);
+    cluster.run(2 * MINUTE);
+    cluster.assert_whole_without_last();
+}
+
+#[test]
+fn stored_leave_outlasts_a_short_absence() {
+    let mut cluster = running(member);
+    cluster.pause(|others| {
+        others.leave(LAST);
+        others.restart_others(|_| {});
+    });
+    cluster.run(MINUTE);
+    cluster.assert_whole_without_last();
+    assert!((0..LAST).all(|host| !cluster.lists_as_dead(host)));
+}
+
+#[test]
+fn leave_without_an_incarnation_is_no_evidence() {
+    let mut cluster = running(member);
+    cluster.pause(|others| {
+        others.leave(LAST);
+        others.restart_others(|place| place.incarnation = None);
+        others.run(MINUTE);
+    });
+    cluster.run(3 * MINUTE);
+    cluster.assert_whole_without_last();
+    assert!(cluster.lists_as_dead(0));
+}
+
+#[test]
+fn leave_of_an_earlier_run_hides_no_crash() {
+    let mut cluster = running(member);
+    cluster.pause(|others| {
+        others.take(LAST);
+        others.restart_others(|place| {
+            *place = Place::new(place.address, Standing::Left, place.since);
+            place.incarnation = Some(99 << 32);
+        });
+        others.run(MINUTE);
+    });
+    cluster.run(3 * MINUTE);
+    cluster.assert_whole_without_last();
+    assert!(cluster.lists_as_dead(0));
+}
+
+#[test]
+fn process_that_answers_overrides_its_stored_leave() {
+    let mut cluster = running(member);
+    leave_and_forget(&mut cluster);
+    // The same start time gives the same incarnation.
+    cluster.replace(LAST, member(LAST));
+    cluster.run(10 * SECOND);
+    assert!(cluster.nodes.iter().all(|it| it.members().count(MemberState::Alive) == SIZE));
+}
+
+/// Lets a node join through `n0`. Returns the names that it lists at the moment when it is ready.
+fn first_list_of_newcomer(cluster: &mut Cluster) -> Vec<String> {
+    let host = cluster.nodes.len();
+    cluster.nodes.push(NodeCore::new(later(host, "newcomer", 0), cluster.now).unwrap());
+    for _ in 0..1_000 {
+        let newcomer = &cluster.nodes[host];
+        if newcomer.is_ready() || newcomer.status(cluster.now).joined {
+            return newcomer.members().live().map(|it| it.name.clone()).collect();
+        }
+        assert!(newcomer.is_joining(), "its queries would miss members");
+        cluster.run(SECOND / 100);
+    }
+    panic!("the newcomer does not join");
+}
+
+#[test]
+fn newcomer_of_returning_seed_gets_the_whole_list() {
+    let mut cluster = running(member);
+    cluster.pause(|others| {
+        others.replace_others(4, |config| config.seeds = vec![addr(1).to_string()]);
+        leave_and_forget(others);
+    });
+    let list = first_list_of_newcomer(&mut cluster);
+    assert_eq!(list, ["n0", "n1", "n2", "n3", "new4", "newcomer"]);
+    assert_eq!(cluster.reporters(EventKind::Joined), []);
+}
+
+#[test]
+fn last_survivor_takes_a_newcomer() {
+    let mut cluster = running(|number| {
+        let mut config = member(number);
+        config.tolerate_pause = Some(10 * MINUTE);
+        config
+    });
+    (1..SIZE).for_each(|host| _ = cluster.take(host));
+    cluster.run(LONG);
+    assert_eq!(first_list_of_newcomer(&mut cluster), ["n0", "newcomer"]);
+}
