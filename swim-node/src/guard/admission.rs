@@ -2,9 +2,10 @@
 //!
 //! A rejection is local: this node ignores the update, and gossips nothing about it.
 
+mod report;
+
 use std::collections::{BTreeSet, HashSet};
 use std::net::SocketAddr;
-use std::time::Instant;
 
 use swim_core::{Digest, MemberId, MemberRecord, MessageRef, UpdateRef};
 use swim_wire::Messages;
@@ -15,11 +16,9 @@ use crate::env::Env;
 use crate::guard::admission_questions::{call_program, has_changes, metadata, newcomer};
 use crate::guard::repeated_exchanges::{RejectedDifferences, count_differences, has_requests};
 use crate::guard::rules::{all_updates, is_forced_leave};
+use crate::guard::vetoes::Vetoes;
 use crate::log_limit::LogLimit;
-
-/// Log line about a member whose incarnation is rejected.
-const DISTANT_CLOCK: &str =
-    "member rejected: its clock and the clock of this host are or were decades apart";
+use report::{DISTANT_CLOCK, LogKind};
 
 /// Decision about an update.
 #[derive(Debug)]
@@ -48,16 +47,6 @@ enum Rejection {
     Veto(String),
 }
 
-/// Kinds of log lines. Each peer is logged once for each.
-#[derive(Debug, Clone, Copy, Hash)]
-enum LogKind {
-    Outside,
-    Full,
-    Veto,
-    Clock,
-    Unanswered,
-}
-
 /// Sender of a packet, which decides how many old members its updates can replace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sender {
@@ -82,6 +71,7 @@ pub(crate) struct Admission {
     max_members: usize,
     admit: Option<Admit>,
     admit_merge: Option<AdmitMerge>,
+    pub(super) vetoes: Vetoes,
     log: LogLimit,
     /// Updates that the protocol had ignored because of their incarnations when that was last
     /// logged.
@@ -108,9 +98,55 @@ impl Admission {
     /// Returns true if an update with this name and address would be rejected, whatever the
     /// embedding program decides.
     pub(crate) fn is_forbidden(&self, env: &Env, name: &str, address: &SocketAddr) -> bool {
-        let is_full =
-            env.protocol.held_count() >= self.max_members && env.protocol.reapable_count() == 0;
-        !env.allowed.has(address) || is_full && env.protocol.held_record(name).is_none()
+        !env.allowed.has(address) || self.is_full(env) && env.protocol.held_record(name).is_none()
+    }
+
+    fn is_full(&self, env: &Env) -> bool {
+        env.protocol.held_count() >= self.max_members && env.protocol.reapable_count() == 0
+    }
+
+    /// Returns true if this node may reject a peer within the allowed networks.
+    #[inline]
+    pub(super) fn is_selective(&self, env: &Env) -> bool {
+        self.admit.is_some() || self.admit_merge.is_some() || self.is_full(env)
+    }
+
+    /// Returns true if a peer has a place in the table. `admit` may reject the return of a member
+    /// that has died or left.
+    pub(super) fn accepts(&self, env: &Env, name: &str) -> bool {
+        env.protocol.held_record(name).is_some_and(|it| it.state.is_live() || self.admit.is_none())
+    }
+
+    /// Asks the embedding program about the sender of a request for all members, if its record would
+    /// reach the program only after the answer: its address is validated first, or its tombstone
+    /// overrides it. Returns false if the program rejects it.
+    pub(super) fn check_requester(
+        &mut self,
+        env: &mut Env,
+        from: SocketAddr,
+        update: &UpdateRef<'_>,
+    ) -> bool {
+        let Some(address) = update.address else { return true };
+        let known = env.protocol.held_record(update.id);
+        let is_late = address.ip() != from.ip()
+            || known.is_some_and(|it| update.incarnation < it.incarnation);
+        let is_changed =
+            known.is_none_or(|it| has_changes(it, &UpdateRef { incarnation: u64::MAX, ..*update }));
+        if !is_late || !is_changed || self.is_forbidden(env, update.id, &address) {
+            return true;
+        }
+        let known = known.map(MemberRecord::member);
+        let metadata = metadata(update, known);
+        let Some(newcomer) = newcomer(update, known, &metadata, from) else { return true };
+        let result = call_program(|| {
+            self.admit.as_mut().map_or(Ok(()), |admit| admit(&newcomer))?;
+            let admit_merge = self.admit_merge.as_mut().filter(|_| known.is_none());
+            let merge = Merge { newcomers: std::slice::from_ref(&newcomer), told_from: from };
+            admit_merge.map_or(Ok(()), |admit_merge| admit_merge(&merge))
+        });
+        let Err(why) = result else { return true };
+        self.handle_rejection(env, update.id, update.address, &Rejection::Veto(why));
+        false
     }
 
     /// Returns true if this node rejected the sender of the current packet, which wants to join.
@@ -241,7 +277,7 @@ impl Admission {
         let Some(requester) = self.sync_requester.take() else { return };
         let is_member = !requester.is_rejected
             && (has_pending
-                || env.protocol.held_record(requester.name.as_str()).is_some()
+                || self.accepts(env, requester.name.as_str())
                 || all_updates(messages).any(|update| update.id == requester.name.as_str()));
         let before = messages.len();
         messages.retain(|message| {
@@ -294,6 +330,7 @@ impl Admission {
                 return UpdateDecision::Reject(Rejection::Veto(why));
             }
         }
+        self.vetoes.remove(update.id);
         if known.is_some() { UpdateDecision::Keep } else { UpdateDecision::Add }
     }
 
@@ -361,115 +398,6 @@ impl Admission {
         }
     }
 
-    /// Counts and logs a rejected update.
-    fn handle_rejection(
-        &mut self,
-        env: &mut Env,
-        name: &str,
-        address: Option<SocketAddr>,
-        reason: &Rejection,
-    ) {
-        let (log_kind, count) = match reason {
-            Rejection::Outside => {
-                (LogKind::Outside, Some(&mut env.counters.claims_refused_address))
-            }
-            Rejection::Full => (LogKind::Full, Some(&mut env.counters.claims_refused_full)),
-            Rejection::Clock => (LogKind::Clock, None),
-            Rejection::Veto(_) => (LogKind::Veto, Some(&mut env.counters.claims_refused_veto)),
-        };
-        if let Some(count) = count {
-            *count += 1;
-        }
-        self.rejected_differences.handle_rejected_member(name, env.now);
-        // A member that is named twice can take the last free place and then be rejected as `Full`.
-        // `remove_sync_requests` finds out whether it was added.
-        if let Some(requester) = &mut self.sync_requester
-            && requester.name.as_str() == name
-            && !matches!(reason, Rejection::Full)
-        {
-            requester.is_rejected = true;
-        }
-        if !self.log.take_line((log_kind, name), env.now) {
-            return;
-        }
-        // Other nodes choose their names, so control characters are escaped.
-        let member = name.escape_debug();
-        let address = address.map(tracing::field::display);
-        match reason {
-            Rejection::Outside => {
-                let outside = env.allowed.outside();
-                log!(
-                    WARN,
-                    %member, address, setting = "allow",
-                    "member rejected: its address is {outside}"
-                );
-            }
-            Rejection::Full => {
-                let most = self.max_members;
-                log!(
-                    WARN,
-                    %member, address, setting = "max_members",
-                    "member rejected: the table of {most} members is full"
-                );
-            }
-            Rejection::Clock => log!(WARN, %member, address, "{DISTANT_CLOCK}"),
-            Rejection::Veto(why) => {
-                let why = why.escape_debug();
-                log!(WARN, %member, address, "member rejected: {why}");
-            }
-        }
-    }
-
-    /// Logs a packet from outside of the allowed networks.
-    pub(crate) fn log_outside_packet(&mut self, env: &Env, from: SocketAddr) {
-        if self.log.take_line((LogKind::Outside, from.ip()), env.now) {
-            let outside = env.allowed.outside();
-            log!(WARN, %from, setting = "allow", "packet rejected: its source is {outside}");
-        }
-    }
-
-    /// Logs that no member of this name answers at its reported address.
-    pub(crate) fn log_unanswered(
-        &mut self,
-        name: &str,
-        address: SocketAddr,
-        reported_by: SocketAddr,
-        now: Instant,
-    ) {
-        if self.log.take_line((LogKind::Unanswered, name), now) {
-            let member = name.escape_debug();
-            log!(
-                WARN,
-                %member, %address, %reported_by,
-                "member rejected: no member of that name answers there; is its advertised address right, and open for UDP and TCP?"
-            );
-        }
-    }
-
-    /// Logs that a joining member does not answer at its advertised address.
-    pub(crate) fn log_unreached(&mut self, name: &str, address: SocketAddr, now: Instant) {
-        if self.log.take_line((LogKind::Unanswered, name), now) {
-            let member = name.escape_debug();
-            log!(
-                WARN,
-                %member, %address,
-                "a joining member does not answer at its advertised address; is it right, and open for UDP and TCP?"
-            );
-        }
-    }
-
-    /// Logs that the protocol ignores updates because of their incarnations.
-    pub(crate) fn log_ignored_incarnations(&mut self, env: &Env) {
-        let ignored = env.protocol.stats().incarnations_refused;
-        if ignored > self.logged_incarnations && self.log.take_line(LogKind::Clock, env.now) {
-            self.logged_incarnations = ignored;
-            log!(
-                WARN,
-                "updates ignored: the clocks of their members and of this host are or were decades apart"
-            );
-        }
-    }
-
     #[cfg(feature = "model")]
     pub(crate) fn visit_tables(
         &self,
@@ -478,6 +406,7 @@ impl Admission {
     ) {
         visit("members", env.protocol.held_count(), self.max_members);
         self.rejected_differences.visit_tables(visit);
+        self.vetoes.visit_tables(visit);
     }
 }
 

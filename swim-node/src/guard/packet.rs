@@ -25,6 +25,14 @@ pub(crate) enum Via {
     ValidatedAddress,
 }
 
+/// The members in the answer to a join that this node rejects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RejectedView {
+    All,
+    /// The agent that has answered, so that the others do not count.
+    Sender,
+}
+
 /// A received packet, with the results of its checks so far.
 pub(crate) struct Packet {
     pub(crate) via: Via,
@@ -43,6 +51,10 @@ pub(crate) struct Packet {
     pub(crate) quota: PacketQuota,
     /// Whether the packet answers the join of a single-node cluster with other members.
     pub(crate) has_first_members: bool,
+    /// Set if the packet answers a join, and this node rejects its sender.
+    pub(crate) rejected_view: Option<RejectedView>,
+    /// The agent that has answered at `source`, if the messages have waited for that.
+    pub(crate) identified_sender: Option<MemberId>,
     /// Whether this node has agreed to leave the stream of the packet open.
     pub(crate) is_watch: bool,
     /// The member that has opened the stream of the packet, whatever `source` is.
@@ -63,6 +75,8 @@ impl Packet {
             origin: Origin::Validated,
             quota: PacketQuota::default(),
             has_first_members: false,
+            rejected_view: None,
+            identified_sender: None,
             is_watch: false,
             proved_sender: None,
             link_from: None,

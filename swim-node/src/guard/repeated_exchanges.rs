@@ -25,7 +25,7 @@ const MAX_DIFFERENCES: usize = 16;
 const MAX_PENDING: usize = 64;
 /// Time after which this node compares views again, because rejected members may be accepted by
 /// now.
-const RETRY_INTERVAL: Duration = Duration::from_secs(600);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The member that this node last asked to compare views.
 #[derive(Debug, Clone, Copy)]

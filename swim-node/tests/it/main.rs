@@ -10,6 +10,7 @@ mod joiner;
 mod links;
 mod network;
 mod referrals;
+mod rejected_peers;
 mod requests;
 mod snapshots;
 mod support;

@@ -1,0 +1,419 @@
+//! Decides whom a packet may concern: all members, or only its sender and this node.
+//!
+//! A node is *selective* while its table is full of live members, and always if its program decides
+//! about members. It then trusts no peer that it may reject. Such a peer may probe, ask why it is
+//! rejected, offer its own record for [admission](super::admission), and ask for this node's record.
+//! The rest of its packet is handled once the peer is a live member, or never.
+//!
+//! | packet | its sender is |
+//! |---|---|
+//! | datagram | the member at its source, or the agent that [answers](super::identification) there |
+//! | request on a stream | the peer that names itself, or else the [host](super::former_hosts) |
+//! | member list in an answer | the first member in it |
+//! | other answer | the member at the asked address, or the agent in its ack |
+//!
+//! Frames and links need no check here, because only live members may send them.
+
+use std::net::SocketAddr;
+
+use swim_core::{
+    EventKind, GossipMessage, MemberEvent, MemberId, MemberState, MemberUpdate, MessageRef,
+    UpdateRef,
+};
+use swim_wire::Messages;
+
+use crate::env::{Env, has_name};
+use crate::guard::Guard;
+use crate::guard::identification::Identified;
+use crate::guard::packet::{Packet, RejectedView, Via};
+use crate::guard::rules::{Name, Sources, all_updates, is_forced_leave, rule, updates};
+use crate::outbox::Outbox;
+use crate::outbox::origin::Origin;
+
+/// A packet of a peer that this node may reject.
+pub(crate) struct Restricted {
+    /// The messages to handle now.
+    pub(crate) permitted: Vec<GossipMessage>,
+    /// The sender of a stream, and the messages to handle if the permitted ones make it live.
+    pub(crate) rest: Option<(MemberId, Vec<GossipMessage>)>,
+}
+
+/// A sender that this node may reject.
+struct Peer {
+    /// `None` if the packet does not show it.
+    name: Option<MemberId>,
+    /// Whether the peer is known to be at the source of the packet, which is then not forged.
+    is_identified: bool,
+}
+
+/// What may happen to a message of such a peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Permission {
+    Whole,
+    /// Only some of its updates are handled now.
+    Updates,
+    /// It shares the fate of the `Gossip` before it.
+    LikeGossip,
+    Withheld,
+}
+
+/// Do not write `_ =>` here, so that a new kind needs a decision.
+fn permission(message: MessageRef<'_>) -> Permission {
+    use MessageRef as M;
+    match message {
+        M::Ping { .. }
+        | M::Ack { .. }
+        | M::LocatedAck { .. }
+        | M::PingReq { .. }
+        | M::Nack { .. }
+        | M::Reachability { .. }
+        | M::Signatures { .. }
+        // Admission removes this request unless it accepts the sender's record.
+        | M::SyncRequest { .. } => Permission::Whole,
+        M::Gossip { .. } | M::Delta { .. } | M::Sync { .. } => Permission::Updates,
+        M::Evidence { .. } => Permission::LikeGossip,
+        M::Digest { .. }
+        | M::Notices { .. }
+        | M::Fetch { .. }
+        | M::Recent { .. }
+        | M::Held { .. }
+        | M::QueryAnswer { .. } => Permission::Withheld,
+    }
+}
+
+impl Guard {
+    /// Splits the packet of a peer that this node may reject. Returns `None` if all its messages may
+    /// be handled. It must precede the checks of updates, which ping addresses and reap members.
+    pub(crate) fn restrict(
+        &mut self,
+        env: &mut Env,
+        outbox: &mut Outbox,
+        packet: &mut Packet,
+        messages: &mut Messages<'_>,
+    ) -> Option<Restricted> {
+        if packet.is_from_live_member || !self.admission.is_selective(env) {
+            return None;
+        }
+        let peer = self.unaccepted_sender(env, packet, messages)?;
+        let own_record = all_updates(messages).find(|it| is_own_record(env, packet, &peer, it));
+        let name = peer.name.clone().or(own_record.map(|it| it.id.into()));
+        let has_record = own_record.is_some();
+        let is_direct =
+            own_record.is_some_and(|it| it.address.is_some_and(|at| is_source(packet, at)));
+        if is_direct && peer.is_identified {
+            self.former_hosts.insert(packet.source.ip());
+        }
+        let is_request = |it: MessageRef<'_>| matches!(it, MessageRef::SyncRequest { .. });
+        if packet.via == Via::Request
+            && messages.iter().any(is_request)
+            && own_record.is_some_and(|it| !self.admission.check_requester(env, packet.from, &it))
+        {
+            messages.retain_updates(|_| false);
+        }
+
+        // Two nodes that have marked each other dead must both refute that.
+        let may_accuse = peer.name.as_ref().is_some_and(|name| {
+            env.protocol.held_record(name.as_str()).is_some()
+                && !self.admission.vetoes.has(name, env.now)
+        });
+        let is_permitted = |update: &UpdateRef<'_>| match update.id == env.own_name() {
+            true => may_accuse || asks_for_own_record(env, update),
+            false => name.as_ref().is_some_and(|it| is_about(it, update)),
+        };
+        let (permitted, withheld) = split(env, packet.via, messages, is_permitted)?;
+        let rest = match name {
+            Some(name) if peer.is_identified => {
+                self.withhold(env, outbox, packet, name, has_record, withheld)
+            }
+            _ => {
+                self.await_identification(env, packet, withheld);
+                None
+            }
+        };
+        Some(Restricted { permitted, rest })
+    }
+
+    /// Returns the sender of a packet, unless it is accepted or may be a member.
+    fn unaccepted_sender(
+        &mut self,
+        env: &Env,
+        packet: &Packet,
+        messages: &Messages<'_>,
+    ) -> Option<Peer> {
+        let source = packet.source;
+        let proved_names = env.transport.authenticated_names(source).filter(|it| !it.is_empty());
+        let former_member = || env.protocol.record_at(&source).map(|it| it.id.clone());
+        let (name, is_identified) = match packet.via {
+            // These updates have passed this check when they arrived.
+            Via::ValidatedAddress => return None,
+            _ if proved_names.is_some() && env.is_member_stream(source) => return None,
+            Via::IdentifiedSender { .. } => (packet.identified_sender.clone(), true),
+            Via::Datagram => {
+                let Origin::Unvalidated { remembered, .. } = packet.origin else { return None };
+                match self.applicants.name_at(source, env.now) {
+                    Some(name) => (Some(name.clone()), true),
+                    None if remembered => (former_member(), false),
+                    None => (None, false),
+                }
+            }
+            Via::Request => {
+                let name = messages.iter().find_map(stream_opener);
+                if name.is_some_and(|name| env.is_live(name)) {
+                    self.former_hosts.remove(source.ip());
+                }
+                // Any other host may be the proxy of a member.
+                let is_former_host =
+                    || self.former_hosts.has(source.ip()) && !env.is_member_stream(source);
+                if name.is_none() && proved_names.is_none() && !is_former_host() {
+                    return None;
+                }
+                (name.map(MemberId::from), true)
+            }
+            Via::Answer { .. } => {
+                // Admission has to see a member list as a whole; `check_view` follows it.
+                if env.is_validated(&source) || view_sender(messages).is_some() {
+                    return None;
+                }
+                let name = messages.iter().find_map(|message| match message {
+                    MessageRef::Ack { from, .. } | MessageRef::LocatedAck { from, .. } => {
+                        Some(MemberId::from(from))
+                    }
+                    _ => None,
+                });
+                (name.or_else(former_member), true)
+            }
+        };
+        let is_accepted = name.as_ref().is_some_and(|it| self.admission.accepts(env, it.as_str()));
+        (!is_accepted).then_some(Peer { name, is_identified })
+    }
+
+    /// Keeps the messages of a datagram until an agent answers at its source.
+    fn await_identification(&mut self, env: &mut Env, packet: &Packet, all: Vec<GossipMessage>) {
+        if packet.via != Via::Datagram {
+            return;
+        }
+        for message in all {
+            if self.take_quota(env, packet, &message) {
+                self.sources.add_waiting(packet.from, message, env.now);
+            }
+        }
+    }
+
+    /// Counts a message that waits, because it is not counted when it is handled.
+    fn take_quota(&mut self, env: &mut Env, packet: &Packet, message: &GossipMessage) -> bool {
+        let has_quota =
+            packet.via != Via::Datagram || self.unvalidated_quota.take(message.into(), env.now);
+        env.counters.requests_dropped += u64::from(!has_quota);
+        has_quota
+    }
+
+    /// Keeps the messages of a peer that may yet be admitted, and asks for its record if the packet
+    /// lacks that. Returns those of a stream, which cannot wait.
+    fn withhold(
+        &mut self,
+        env: &mut Env,
+        outbox: &mut Outbox,
+        packet: &mut Packet,
+        name: MemberId,
+        has_record: bool,
+        mut messages: Vec<GossipMessage>,
+    ) -> Option<(MemberId, Vec<GossipMessage>)> {
+        if messages.is_empty() || self.admission.is_forbidden(env, name.as_str(), &packet.source) {
+            return None;
+        }
+        let is_stream = matches!(packet.via, Via::Request | Via::Answer { .. });
+        let is_wanted = !has_record && !self.admission.vetoes.has(&name, env.now);
+        if is_wanted && (is_stream || self.applicants.take_question(packet.source)) {
+            // Every release answers an outdated update with the current record.
+            let (id, state) = (name.clone(), MemberState::Alive);
+            let update = MemberUpdate { id, state, incarnation: 0, address: None, metadata: None };
+            let question = GossipMessage::Delta { updates: vec![update], wanted: Vec::new() };
+            match is_stream {
+                true => outbox.reply(packet.from, (&question).into(), &mut packet.origin),
+                false => outbox.send(packet.source, (&question).into()),
+            }
+        }
+        if is_stream {
+            return Some((name, messages));
+        }
+        messages.retain(|message| self.take_quota(env, packet, message));
+        self.applicants.add_waiting(packet.source, messages);
+        None
+    }
+
+    /// Returns the messages that have waited for a peer that is live now.
+    #[inline]
+    pub(crate) fn take_admitted(&mut self, env: &Env) -> Option<(Packet, Vec<GossipMessage>)> {
+        let (source, name, messages) = self.applicants.take_live(env)?;
+        self.sources.add_answer(env, source, name.as_str());
+        let mut packet = Packet::new(Via::IdentifiedSender { is_live: true }, source, 0);
+        packet.from = self.sources.advertised(env, &source).unwrap_or(source);
+        Some((packet, messages))
+    }
+
+    /// Returns the sender of the member list in an answer, if this node may reject it.
+    pub(super) fn unaccepted_view_sender(
+        &self,
+        env: &Env,
+        packet: &Packet,
+        messages: &Messages<'_>,
+    ) -> Option<MemberId> {
+        if !matches!(packet.via, Via::Answer { .. }) || !self.admission.is_selective(env) {
+            return None;
+        }
+        view_sender(messages).filter(|name| !self.admission.accepts(env, name)).map(MemberId::from)
+    }
+
+    /// Notes who an agent is that has answered with the name `name`. Returns false if it gets none
+    /// of the messages that have waited for it: a reconnect would only mislead it.
+    pub(super) fn note_identified(&mut self, env: &Env, name: &str, step: &Identified) -> bool {
+        match step {
+            Identified::Send(to, _) => return !self.admission.is_forbidden(env, name, to),
+            Identified::Receive(packet, _) => {
+                if let Some(name) = &packet.identified_sender
+                    && self.admission.is_selective(env)
+                    && !env.is_live(name.as_str())
+                {
+                    self.applicants.insert(packet.source, name.clone(), env.now);
+                }
+            }
+            Identified::JoinThrough(_) => {}
+        }
+        true
+    }
+
+    /// Notes the host of a member that has died or left.
+    pub(crate) fn handle_member_event(&mut self, event: &MemberEvent) {
+        if matches!(event.kind, EventKind::Died | EventKind::Left) {
+            self.former_hosts.insert(event.address.ip());
+        }
+    }
+}
+
+/// Empties the member list in an answer if admission has removed the record of its `sender`.
+pub(super) fn check_view(
+    env: &Env,
+    sender: &MemberId,
+    packet: &mut Packet,
+    messages: &mut Messages<'_>,
+) {
+    let is_live = |it: &UpdateRef<'_>| it.state.is_live() && it.id != env.own_name();
+    if all_updates(messages).filter(is_live).any(|it| it.id == sender.as_str()) {
+        return;
+    }
+    let is_all = packet.has_first_members && !all_updates(messages).any(|it| is_live(&it));
+    packet.rejected_view = Some(if is_all { RejectedView::All } else { RejectedView::Sender });
+    messages.retain_updates(|_| false);
+    messages
+        .retain(|it| permission(it) == Permission::Whole || matches!(it, MessageRef::Sync { .. }));
+}
+
+/// Returns the sender of a member list, which begins with its record.
+fn view_sender<'a>(messages: &'a Messages<'_>) -> Option<&'a str> {
+    messages.iter().find_map(|message| match message {
+        MessageRef::Sync { members } => members.iter().next().map(|first| first.id),
+        _ => None,
+    })
+}
+
+/// Returns the name of the peer that has opened a stream, if this message shows it.
+fn stream_opener(message: MessageRef<'_>) -> Option<&str> {
+    match rule(message).name {
+        // The name in a challenge stands for no member.
+        Name::Sender(name) | Name::Author(name) if !name.starts_with('?') => Some(name),
+        _ => None,
+    }
+}
+
+/// Returns true if a packet has come from this address. An inbound stream does not show the port.
+fn is_source(packet: &Packet, address: SocketAddr) -> bool {
+    address == packet.source || packet.via == Via::Request && address.ip() == packet.source.ip()
+}
+
+fn is_about(name: &MemberId, update: &UpdateRef<'_>) -> bool {
+    update.id == name.as_str() && !is_forced_leave(update)
+}
+
+/// Returns true if an update is about the sender of its packet.
+fn is_own_record(env: &Env, packet: &Packet, peer: &Peer, update: &UpdateRef<'_>) -> bool {
+    if let Some(name) = &peer.name {
+        return is_about(name, update);
+    }
+    if update.state != MemberState::Alive || update.id == env.own_name() {
+        return false;
+    }
+    let address = update.address.or(env.protocol.held_record(update.id).map(|it| it.address));
+    let names = env.transport.authenticated_names(packet.source);
+    address.is_some_and(|address| is_source(packet, address))
+        || names.is_some_and(|names| has_name(&*env.transport, &names, update.id))
+}
+
+/// Returns true if an update about this node is so outdated that it only draws the current record.
+fn asks_for_own_record(env: &Env, update: &UpdateRef<'_>) -> bool {
+    update.state == MemberState::Alive
+        && update.incarnation < env.protocol.local_record().incarnation
+}
+
+/// Returns true if a gossiped update would change nothing, so that its sender does not matter.
+fn is_known(env: &Env, update: &UpdateRef<'_>) -> bool {
+    update.state == MemberState::Alive
+        && env.protocol.record(update.id).is_some_and(|member| {
+            member.state.is_live()
+                && member.incarnation >= update.incarnation
+                && update.address.is_none_or(|address| address == member.address)
+        })
+}
+
+/// Returns the permitted and the withheld messages of a packet, or `None` if all are permitted. A
+/// withheld message is whole, so it repeats its permitted updates.
+fn split(
+    env: &Env,
+    via: Via,
+    messages: &Messages<'_>,
+    is_permitted: impl Fn(&UpdateRef<'_>) -> bool,
+) -> Option<(Vec<GossipMessage>, Vec<GossipMessage>)> {
+    let is_whole = |message: MessageRef<'_>| match (permission(message), message) {
+        (_, MessageRef::Delta { wanted: [_, ..], .. } | MessageRef::Sync { .. }) => false,
+        (Permission::Updates, _) => updates(message).all(|it| is_permitted(&it)),
+        (permission, _) => permission != Permission::Withheld,
+    };
+    if messages.iter().all(is_whole) {
+        return None;
+    }
+    let (mut permitted, mut withheld) = (Vec::new(), Vec::new());
+    // Whether the last `Gossip` is permitted as a whole, and whether it is withheld.
+    let mut last_gossip = (false, false);
+    for message in messages.iter() {
+        let is_gossip = matches!(message, MessageRef::Gossip { .. });
+        let (is_whole, is_withheld) = if permission(message) == Permission::LikeGossip {
+            last_gossip
+        } else if is_whole(message) {
+            (true, false)
+        } else if is_gossip {
+            (false, updates(message).any(|it| !is_permitted(&it) && !is_known(env, &it)))
+        } else {
+            // A message that has waited is no datagram any more, so its rule applies here.
+            let may_be_datagram = matches!(rule(message).sources, Sources::Any | Sources::Known);
+            (false, may_be_datagram || via != Via::Datagram)
+        };
+        if is_gossip {
+            last_gossip = (is_whole, is_withheld);
+        }
+        if is_withheld {
+            withheld.push(message.to_message());
+        }
+        if is_whole {
+            permitted.push(message.to_message());
+            continue;
+        }
+        let updates = updates(message).filter(&is_permitted).map(UpdateRef::to_update);
+        let updates = Vec::from_iter(updates);
+        if !updates.is_empty() {
+            permitted.push(match message {
+                MessageRef::Delta { .. } => GossipMessage::Delta { updates, wanted: Vec::new() },
+                _ => GossipMessage::Gossip { updates },
+            });
+        }
+    }
+    Some((permitted, withheld))
+}
