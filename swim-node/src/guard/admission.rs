@@ -81,6 +81,8 @@ pub(crate) struct Admission {
     sync_requester: Option<SyncRequester>,
     /// Sender of a request in the current packet that was removed, because it is not a member.
     rejected_requester: Option<MemberId>,
+    /// The first new member in the current packet, if `admit_merge` has rejected them.
+    pub(super) rejected_merge: Option<MemberId>,
     /// Members in the current packet whose new addresses are being validated.
     pending_members: HashSet<MemberId>,
 }
@@ -191,6 +193,7 @@ impl Admission {
         let skipped = differences.remove_known(messages, is_partner, env.protocol.view_hash(), now);
         env.counters.comparisons_withheld += skipped as u64;
         self.rejected_requester = None;
+        self.rejected_merge = None;
         self.sync_requester = sync_requester(messages);
         self.check_clock_of_requester(env, messages);
 
@@ -345,6 +348,7 @@ impl Admission {
         let newcomers: Vec<_> = newcomers.collect();
         let merge = Merge { newcomers: &newcomers, told_from: from };
         let Err(why) = call_program(|| admit_merge(&merge)) else { return };
+        self.rejected_merge = newcomers.first().map(|it| it.name.into());
         let reason = Rejection::Veto(why);
         messages.retain_updates(|update| {
             if env.protocol.held_record(update.id).is_some() {

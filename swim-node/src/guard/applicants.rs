@@ -36,7 +36,10 @@ pub(super) struct Applicants(VecDeque<Applicant>);
 impl Applicants {
     /// Notes that the agent `name` has answered at `source`.
     pub(super) fn insert(&mut self, source: SocketAddr, name: MemberId, now: Instant) {
-        self.expire(now);
+        // A second question must neither drop the messages nor prolong their wait.
+        if self.name_at(source, now) == Some(&name) {
+            return;
+        }
         self.0.retain(|it| it.source != source);
         if self.0.len() == MAX_APPLICANTS {
             self.0.pop_front();

@@ -31,6 +31,9 @@ pub(crate) enum RejectedView {
     All,
     /// The agent that has answered, so that the others do not count.
     Sender,
+    /// All new members of a node that has others, by `admit_merge`. That decision is about a packet
+    /// and not about its sender, so the join ends without an error.
+    Merge,
 }
 
 /// A received packet, with the results of its checks so far.

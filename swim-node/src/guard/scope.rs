@@ -17,7 +17,7 @@
 use std::net::SocketAddr;
 
 use swim_core::{
-    EventKind, GossipMessage, MemberEvent, MemberId, MemberState, MemberUpdate, MessageRef,
+    Digest, EventKind, GossipMessage, MemberEvent, MemberId, MemberState, MemberUpdate, MessageRef,
     UpdateRef,
 };
 use swim_wire::Messages;
@@ -112,15 +112,15 @@ impl Guard {
         }
 
         // Two nodes that have marked each other dead must both refute that.
-        let may_accuse = peer.name.as_ref().is_some_and(|name| {
+        let may_return = peer.name.as_ref().is_some_and(|name| {
             env.protocol.held_record(name.as_str()).is_some()
                 && !self.admission.vetoes.has(name, env.now)
         });
         let is_permitted = |update: &UpdateRef<'_>| match update.id == env.own_name() {
-            true => may_accuse || asks_for_own_record(env, update),
+            true => may_return || asks_for_own_record(env, update),
             false => name.as_ref().is_some_and(|it| is_about(it, update)),
         };
-        let (permitted, withheld) = split(env, packet.via, messages, is_permitted)?;
+        let (permitted, withheld) = split(env, packet.via, messages, may_return, is_permitted)?;
         let rest = match name {
             Some(name) if peer.is_identified => {
                 self.withhold(env, outbox, packet, name, has_record, withheld)
@@ -264,6 +264,32 @@ impl Guard {
         view_sender(messages).filter(|name| !self.admission.accepts(env, name)).map(MemberId::from)
     }
 
+    /// Empties the member list in an answer if admission has removed the record of its `sender`.
+    pub(super) fn check_view(
+        &self,
+        env: &Env,
+        sender: &MemberId,
+        packet: &mut Packet,
+        messages: &mut Messages<'_>,
+    ) {
+        let is_live = |it: &UpdateRef<'_>| it.state.is_live() && it.id != env.own_name();
+        if all_updates(messages).filter(is_live).any(|it| it.id == sender.as_str()) {
+            return;
+        }
+        let has_others = all_updates(messages).any(|it| is_live(&it));
+        packet.rejected_view = Some(if packet.has_first_members && !has_others {
+            RejectedView::All
+        } else if self.admission.rejected_merge.as_ref() == Some(sender) {
+            RejectedView::Merge
+        } else {
+            RejectedView::Sender
+        });
+        messages.retain_updates(|_| false);
+        messages.retain(|it| {
+            permission(it) == Permission::Whole || matches!(it, MessageRef::Sync { .. })
+        });
+    }
+
     /// Notes who an agent is that has answered with the name `name`. Returns false if it gets none
     /// of the messages that have waited for it: a reconnect would only mislead it.
     pub(super) fn note_identified(&mut self, env: &Env, name: &str, step: &Identified) -> bool {
@@ -288,24 +314,6 @@ impl Guard {
             self.former_hosts.insert(event.address.ip());
         }
     }
-}
-
-/// Empties the member list in an answer if admission has removed the record of its `sender`.
-pub(super) fn check_view(
-    env: &Env,
-    sender: &MemberId,
-    packet: &mut Packet,
-    messages: &mut Messages<'_>,
-) {
-    let is_live = |it: &UpdateRef<'_>| it.state.is_live() && it.id != env.own_name();
-    if all_updates(messages).filter(is_live).any(|it| it.id == sender.as_str()) {
-        return;
-    }
-    let is_all = packet.has_first_members && !all_updates(messages).any(|it| is_live(&it));
-    packet.rejected_view = Some(if is_all { RejectedView::All } else { RejectedView::Sender });
-    messages.retain_updates(|_| false);
-    messages
-        .retain(|it| permission(it) == Permission::Whole || matches!(it, MessageRef::Sync { .. }));
 }
 
 /// Returns the sender of a member list, which begins with its record.
@@ -365,15 +373,18 @@ fn is_known(env: &Env, update: &UpdateRef<'_>) -> bool {
 }
 
 /// Returns the permitted and the withheld messages of a packet, or `None` if all are permitted. A
-/// withheld message is whole, so it repeats its permitted updates.
+/// withheld message is whole, so it repeats its permitted updates. A former member that `may_return`
+/// may also start a comparison of views, whose first answer has only hashes.
 fn split(
     env: &Env,
     via: Via,
     messages: &Messages<'_>,
+    may_return: bool,
     is_permitted: impl Fn(&UpdateRef<'_>) -> bool,
 ) -> Option<(Vec<GossipMessage>, Vec<GossipMessage>)> {
     let is_whole = |message: MessageRef<'_>| match (permission(message), message) {
         (_, MessageRef::Delta { wanted: [_, ..], .. } | MessageRef::Sync { .. }) => false,
+        (_, MessageRef::Digest { digest: Digest::View { .. } }) => may_return,
         (Permission::Updates, _) => updates(message).all(|it| is_permitted(&it)),
         (permission, _) => permission != Permission::Withheld,
     };

@@ -89,6 +89,22 @@ fn seed_answers_if_member_rejects_the_node() {
 }
 
 #[test]
+fn seed_answers_if_node_rejects_the_member() {
+    let mut cluster = busy_seed();
+    let mut selective = without_seeds(JOINING);
+    // Only once, so that the node ends with all members.
+    let mut is_first = true;
+    selective.admit = Some(Box::new(move |it| {
+        let is_rejected = it.name == format!("n{RECEIVER}") && std::mem::take(&mut is_first);
+        if is_rejected { Err("not yet".to_owned()) } else { Ok(()) }
+    }));
+    start(&mut cluster, selective);
+    cluster.nodes[JOINING].join(cluster.now, vec![Lookup::new("seed:1", Ok(vec![addr(0)]))]);
+    assert_joins_through(&mut cluster, &[0, RECEIVER, 0]);
+    assert!(cluster.events.iter().any(|it| matches!(it, (JOINING, Event::JoinEnded(_, Ok(_))))));
+}
+
+#[test]
 fn seed_answers_if_member_lists_only_a_part() {
     let mut cluster = busy_seed();
     let mut selective = config(RECEIVER);

@@ -10,7 +10,7 @@ use swim_node::swim_core::{
 use swim_node::{BytesMut, Config, Event, FailureKind, Lookup, NodeCore, StreamFailure};
 
 use crate::network::{MAX_ROUNDS, NoFaults, Packet};
-use crate::support::{Cluster, SECOND, addr, config, messages, packet, stream_source};
+use crate::support::{Cluster, SECOND, addr, config, messages, packet, sized, stream_source};
 
 /// The former member, and the one that takes its place.
 const OLD: usize = 2;
@@ -187,7 +187,13 @@ fn paused() -> Faults {
 
 fn networks() -> [Faults; 3] {
     let plain = Faults::default();
-    [plain, Faults { blocks_udp: true, ..plain }, Faults { has_nat: true, ..plain }]
+    [plain, Faults { has_nat: true, ..plain }, Faults { blocks_udp: true, ..plain }]
+}
+
+/// Returns each rule with one network, or in a sweep with all.
+fn cases() -> impl Iterator<Item = (Rule, Faults)> {
+    let shifted = |shift| RULES.into_iter().zip(networks().into_iter().cycle().skip(shift));
+    (0..sized(1, 3)).flat_map(shifted)
 }
 
 #[track_caller]
@@ -206,37 +212,31 @@ fn incarnation(cluster: &Cluster, number: usize) -> u64 {
 
 #[test]
 fn restarted_former_member_gets_no_list() {
-    for rule in RULES {
-        for faults in networks() {
-            let mut cluster = replaced(rule, paused());
-            cluster.restart(OLD, with_key(config(OLD), "banned"), 3);
-            cluster.run_with(3 * OUTAGE, faults);
-            assert_kept_out(&cluster, (rule, faults));
-        }
+    for (rule, faults) in cases() {
+        let mut cluster = replaced(rule, paused());
+        cluster.restart(OLD, with_key(config(OLD), "banned"), 3);
+        cluster.run_with(3 * OUTAGE, faults);
+        assert_kept_out(&cluster, (rule, faults));
     }
 }
 
 #[test]
 fn resumed_former_member_gets_no_list() {
-    for rule in RULES {
-        for faults in networks() {
-            let mut cluster = replaced(rule, paused());
-            cluster.run_with(3 * OUTAGE, faults);
-            assert_kept_out(&cluster, (rule, faults));
-        }
+    for (rule, faults) in cases() {
+        let mut cluster = replaced(rule, paused());
+        cluster.run_with(3 * OUTAGE, faults);
+        assert_kept_out(&cluster, (rule, faults));
     }
 }
 
 #[test]
 fn rejected_peer_forces_no_leave() {
-    for rule in RULES {
-        for faults in networks() {
-            let mut cluster = replaced(rule, paused());
-            cluster.run_with(SECOND, faults);
-            cluster.nodes[OLD].force_leave(cluster.now, &"n1".into(), false).unwrap();
-            cluster.run_with(OUTAGE, faults);
-            assert_kept_out(&cluster, (rule, faults));
-        }
+    for (rule, faults) in cases() {
+        let mut cluster = replaced(rule, paused());
+        cluster.run_with(SECOND, faults);
+        cluster.nodes[OLD].force_leave(cluster.now, &"n1".into(), false).unwrap();
+        cluster.run_with(OUTAGE, faults);
+        assert_kept_out(&cluster, (rule, faults));
     }
 }
 
@@ -302,6 +302,16 @@ fn comparison_by_stream_shows_no_member() {
             }
         }
     }
+}
+
+#[test]
+fn proxy_can_take_over_a_former_host() {
+    let mut cluster = replaced(Rule::MaxMembers, paused());
+    let digest = Digest::Versions { of: 1, buckets: vec![0], versions: Vec::new() };
+    let comparison = [GossipMessage::Digest { digest }];
+    assert_eq!(cluster.ask(stream_source(OLD), &comparison), []);
+    cluster.ask(stream_source(OLD), &[GossipMessage::SyncRequest { from: "n1".into() }]);
+    assert_ne!(cluster.ask(stream_source(OLD), &comparison), []);
 }
 
 #[test]
@@ -372,40 +382,49 @@ fn join_fails_if_answering_agent_is_rejected() {
 }
 
 #[test]
+fn rejected_merge_sends_no_list_back() {
+    let mut banned = with_key(config(2), "banned");
+    banned.seeds.clear();
+    let [first, second] = [0, 1].map(|it| selective(it, Rule::AdmitMerge, 0));
+    let mut cluster = Cluster::new([first, second, banned]);
+    cluster.nodes[0].join(cluster.now, vec![Lookup::new("other:1", Ok(vec![addr(2)]))]);
+    cluster.run(OUTAGE);
+    assert!(cluster.events.iter().any(|it| matches!(it, (0, Event::JoinEnded(_, Ok(_))))));
+    assert_eq!(cluster.nodes[0].protocol().join_attempts(), None);
+    assert_eq!((cluster.state(2, 1), cluster.state(0, 2)), (None, None));
+}
+
+#[test]
 fn selective_cluster_heals_a_split() {
-    for rule in RULES {
-        for faults in networks() {
-            // With tombstones, and after they were reaped.
-            for time in [OUTAGE, OUTAGE + TOMBSTONE] {
-                let mut cluster = Cluster::unconnected((0..4).map(|it| selective(it, rule, 4)));
-                cluster.run_with(30 * SECOND, faults);
-                assert!(cluster.is_whole(), "{rule:?}, {faults:?}");
-                cluster.run_with(time, Faults { apart: &[2, 3], ..faults });
-                assert!(cluster.state(0, 2).is_none_or(|it| !it.is_live()));
-                cluster.run_with(2 * OUTAGE, faults);
-                assert!(cluster.is_whole(), "{rule:?}, {faults:?}, {time:?}");
-            }
+    for (rule, faults) in cases() {
+        // With tombstones, and after they were reaped.
+        for time in [OUTAGE, OUTAGE + TOMBSTONE] {
+            let mut cluster = Cluster::unconnected((0..4).map(|it| selective(it, rule, 4)));
+            cluster.run_with(30 * SECOND, faults);
+            assert!(cluster.is_whole(), "{rule:?}, {faults:?}");
+            cluster.run_with(time, Faults { apart: &[2, 3], ..faults });
+            assert!(cluster.state(0, 2).is_none_or(|it| !it.is_live()));
+            cluster.run_with(2 * OUTAGE, faults);
+            assert!(cluster.is_whole(), "{rule:?}, {faults:?}, {time:?}");
         }
     }
 }
 
 #[test]
 fn accepted_member_resumes_and_restarts() {
-    for rule in RULES {
-        for faults in networks() {
-            let mut cluster = Cluster::unconnected((0..3).map(|it| selective(it, rule, 3)));
-            cluster.run_with(30 * SECOND, faults);
-            for time in [OUTAGE, OUTAGE + TOMBSTONE] {
-                cluster.run_with(time, Faults { paused: Some(OLD), ..faults });
-                cluster.run_with(10 * SECOND, faults);
-                assert!(cluster.is_whole(), "{rule:?}, {faults:?}, {time:?}");
-            }
-            cluster.restart(OLD, selective(OLD, rule, 3), 3);
+    for (rule, faults) in cases() {
+        let mut cluster = Cluster::unconnected((0..3).map(|it| selective(it, rule, 3)));
+        cluster.run_with(30 * SECOND, faults);
+        for time in [OUTAGE, OUTAGE + TOMBSTONE] {
+            cluster.run_with(time, Faults { paused: Some(OLD), ..faults });
             cluster.run_with(10 * SECOND, faults);
-            assert!(cluster.is_whole(), "{rule:?}, {faults:?}");
-            let listed = cluster.nodes[1].protocol().record("n2").unwrap().incarnation;
-            assert_eq!(listed, incarnation(&cluster, OLD));
+            assert!(cluster.is_whole(), "{rule:?}, {faults:?}, {time:?}");
         }
+        cluster.restart(OLD, selective(OLD, rule, 3), 3);
+        cluster.run_with(10 * SECOND, faults);
+        assert!(cluster.is_whole(), "{rule:?}, {faults:?}");
+        let listed = cluster.nodes[1].protocol().record("n2").unwrap().incarnation;
+        assert_eq!(listed, incarnation(&cluster, OLD));
     }
 }
 

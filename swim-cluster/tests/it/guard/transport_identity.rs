@@ -325,3 +325,17 @@ async fn node_under_a_foreign_name_cannot_join() {
     assert_eq!((first.members().len(), second.members().len()), (1, 1));
     assert!(counters(&first).await.names_refused > 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn certificate_shows_rejected_peer_behind_a_proxy() {
+    let network = Network::new();
+    let full = over(identifying(&network, 1, true, true), 1).max_members(2).spawn().await.unwrap();
+    let _member = agent(&network, 2, true, true).await;
+    alive(&full, 2).await;
+    let digest = swim_core::Digest::Versions { of: 1, buckets: vec![0], versions: Vec::new() };
+    let comparison = [GossipMessage::Digest { digest }];
+    // Without a certificate, both streams could come from a member.
+    let (rejected, member) = (Raw::new(&network, 3), Raw::at(&network, (addr(2).ip(), 1).into()));
+    assert_eq!(rejected.ask(1, &comparison).await.1, []);
+    assert!(matches!(member.ask(1, &comparison).await.1[..], [GossipMessage::Delta { .. }]));
+}
