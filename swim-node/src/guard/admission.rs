@@ -119,9 +119,9 @@ impl Admission {
         env.protocol.held_record(name).is_some_and(|it| it.state.is_live() || self.admit.is_none())
     }
 
-    /// Asks the embedding program about the sender of a request for all members, if its record would
-    /// reach the program only after the answer: its address is validated first, or its tombstone
-    /// overrides it. Returns false if the program rejects it.
+    /// Asks the embedding program about the sender of a request for all members, if its record
+    /// would reach the program only after the answer: its address is validated first, or its
+    /// tombstone overrides it. Returns false if the program rejects it.
     pub(super) fn check_requester(
         &mut self,
         env: &mut Env,

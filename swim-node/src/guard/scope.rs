@@ -2,12 +2,12 @@
 //!
 //! A node is *selective* while its table is full of live members, and always if its program decides
 //! about members. It then trusts no peer that it may reject. Such a peer may probe, ask why it is
-//! rejected, offer its own record for [admission](super::admission), and ask for this node's record.
-//! The rest of its packet is handled once the peer is a live member, or never.
+//! rejected, offer its own record for [admission](super::admission), and ask for this node's
+//! record. The rest of its packet is handled once the peer is a live member, or never.
 //!
 //! | packet | its sender is |
 //! |---|---|
-//! | datagram | the member at its source, or the agent that [answers](super::identification) there |
+//! | datagram | the member at its source, or the agent that answers a challenge there |
 //! | request on a stream | the peer that names itself, or else the [host](super::former_hosts) |
 //! | member list in an answer | the first member in it |
 //! | other answer | the member at the asked address, or the agent in its ack |
@@ -82,8 +82,9 @@ fn permission(message: MessageRef<'_>) -> Permission {
 }
 
 impl Guard {
-    /// Splits the packet of a peer that this node may reject. Returns `None` if all its messages may
-    /// be handled. It must precede the checks of updates, which ping addresses and reap members.
+    /// Splits the packet of a peer that this node may reject. Returns `None` if all its messages
+    /// may be handled. It must precede the checks of updates, which ping addresses and reap
+    /// members.
     pub(crate) fn restrict(
         &mut self,
         env: &mut Env,
@@ -373,8 +374,8 @@ fn is_known(env: &Env, update: &UpdateRef<'_>) -> bool {
 }
 
 /// Returns the permitted and the withheld messages of a packet, or `None` if all are permitted. A
-/// withheld message is whole, so it repeats its permitted updates. A former member that `may_return`
-/// may also start a comparison of views, whose first answer has only hashes.
+/// withheld message is whole, so it repeats its permitted updates. A former member that
+/// `may_return` may also start a comparison of views, whose first answer has only hashes.
 fn split(
     env: &Env,
     via: Via,
