@@ -149,7 +149,8 @@ groups:
           runbook: >-
             The agent can send, but the others list it as dead or not at all. The line `unreached`
             of `swim info` on its host has the reason. Usually a firewall blocks its port for
-            incoming UDP and TCP, or it advertises a wrong address. It rejoins when the port opens.
+            incoming UDP and TCP, or it advertises a wrong address. The member table can also be
+            full, or another agent can have its name. It rejoins when the cause is gone.
 
       - alert: SwimFlapping
         expr: increase(swim_own_refutations_total[10m]) > 3

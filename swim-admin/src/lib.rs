@@ -131,6 +131,8 @@ pub struct EndpointSettings {
     pub event_limit: usize,
     /// Whether `/readyz` responds with 503 while the agent is isolated.
     pub unready_when_isolated: bool,
+    /// Whether it does so while a starting seed has met nobody, and another seed is silent.
+    pub wait_for_silent_seeds: bool,
 }
 
 /// State that all requests share.

@@ -182,7 +182,8 @@ impl Node {
     ///
     /// A node that is a seed itself starts the cluster if no other seed answers for ten seconds.
     /// Any other node waits until a seed answers. A name conflict or an unreachable address keeps
-    /// it waiting, so you may want a timeout. [`Info::unreached`] has the reason. Cancel safe.
+    /// it waiting, so you may want a timeout. [`Info::unreached`] has the reason. The call also
+    /// waits while the cluster rejects a node that has joined before. Cancel safe.
     ///
     /// [`Info::unreached`]: crate::diagnostics::Info::unreached
     ///
@@ -258,8 +259,8 @@ impl Node {
     /// still alive refutes the removal within seconds, and one that restarts can join again.
     ///
     /// # Errors
-    /// The name is unknown or that of this node, or the node is leaving or has stopped. Nothing has
-    /// changed.
+    /// The name is unknown or that of this node, the node is leaving or has stopped, or its cluster
+    /// rejects it. Nothing has changed.
     pub async fn force_leave(
         &self,
         name: impl Into<String>,

@@ -99,6 +99,12 @@ pub enum RemovalError {
     /// A node that has left cannot remove others.
     #[error("the node has left its cluster")]
     Left,
+    /// The cluster rejects this node. Only a node of `swim-node` finds that out.
+    #[error("the cluster rejects this agent, so remove the member on another one: {why}")]
+    Rejected {
+        /// The cause, and what to do about it.
+        why: String,
+    },
 }
 
 /// A rejected event or query. Nothing has changed and nothing was sent.

@@ -45,6 +45,7 @@ pub(crate) fn describe() -> Operation {
         .json::<ForceLeaveBody>("This agent has applied the change.")
         .error(404, "No member has this name.")
         .error(409, "The name is that of the agent itself, or the agent is leaving.")
+        .error(409, "The cluster rejects the agent.")
 }
 
 /// Responds with the previous state of the member, without waiting for other members.

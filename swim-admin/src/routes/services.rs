@@ -113,7 +113,7 @@ pub struct ServicesBody {
     /// Whether the agent has fetched the services of the other members.
     pub synced: bool,
     /// Whether the list may be old: there are `stale_members`, or else the agent is isolated or
-    /// awaits members after its restart.
+    /// rejected, awaits members after its restart, or has found only silent seeds.
     pub stale: bool,
     /// The members whose latest services do not arrive, so that their instances may be old or
     /// missing. With `name`, only the members of that service count.

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::io::{self, Write};
+use std::time::Duration;
 
 use swim_admin::address::HttpAddr;
 use swim_cli::output::printable;
@@ -10,6 +11,9 @@ use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 
 use crate::settings::Profile;
+
+/// Time between two checks whether other seeds are still silent.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns the banner: one `key: value` per line, and `up` at the end. Scripts wait for it.
 pub(crate) fn text(
@@ -37,7 +41,13 @@ pub(crate) fn text(
 }
 
 /// Prints `ready` as soon as `GET /readyz` responds with 200.
-pub(crate) async fn print_when_ready(handle: &Node) {
+pub(crate) async fn print_when_ready(handle: &Node, waits_for_silent_seeds: bool) {
+    let has_silent_seeds = async || handle.info().await.is_ok_and(|it| it.silent_seeds.is_some());
+    if waits_for_silent_seeds && handle.joined().await.is_ok() {
+        while has_silent_seeds().await {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
     if handle.joined().await.is_ok() {
         // Nothing waits for this output, because a stopped terminal must not delay the exit.
         drop(blocking::spawn(&Handle::current(), || print("ready\n")));

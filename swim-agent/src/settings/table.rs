@@ -118,6 +118,9 @@ settings! {
         http_socket_mode: SocketMode = value(choice("MODE"), "600");
         /// Let /readyz answer 503 while the agent receives nothing from other members.
         unready_when_isolated: bool = value(boolean(), "false").switch();
+        /// Let /readyz answer 503 while a starting seed has met no member, and another seed is
+        /// silent.
+        wait_for_silent_seeds: bool = value(boolean(), "false").switch();
         /// Level of the log, which goes to standard error.
         log_level: LogLevel = value(choice("LEVEL"), "info").reloads();
         /// Format of the log.

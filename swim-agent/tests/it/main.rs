@@ -43,6 +43,7 @@ mod odd_names;
 mod openapi;
 mod operator;
 mod orphans;
+mod outside;
 mod page;
 mod portable;
 mod quic;

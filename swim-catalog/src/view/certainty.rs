@@ -57,6 +57,7 @@ pub(crate) fn certainty(index: &Index, scope: Scope<'_>) -> Certainty {
         (Knowledge::Fetching | Knowledge::Unjoined | Knowledge::Awaiting, _) => Certainty::Unknown,
         (Knowledge::Alone, _) => Certainty::Unconfirmed,
         (Knowledge::Isolated | Knowledge::LongIsolated, _) => Certainty::Stale,
+        (Knowledge::Complete, _) if index.is_in_doubt => Certainty::Stale,
         (Knowledge::Complete, Scope::Address | Scope::Members) => Certainty::Known,
         (Knowledge::Complete, Scope::Service(name)) => stale_if(index.has_stale_keys(name)),
         (Knowledge::Complete, Scope::Member(name)) => {

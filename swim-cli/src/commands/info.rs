@@ -158,6 +158,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("incarnation", "incarnation", info.incarnation.clone()),
         ("ready", "ready", info.unready.as_deref().unwrap_or("yes").to_owned()),
         ("unreached", "unreached", info.unreached.as_deref().unwrap_or("no").to_owned()),
+        ("outside", "outside", if info.outside { "yes" } else { "no" }.to_owned()),
         ("receiving", "isolated", receiving(info)),
         ("uptime", "uptime_ms", output::age_of_ms(info.uptime_ms)),
         ("members", "members", members),
@@ -192,6 +193,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("streams open", "streams_open", info.streams_open.to_string()),
         ("join attempts", "join_attempts", join_attempts(info)),
         ("unanswered seeds", "unanswered_seeds", list_or(&seeds, "; ", "none")),
+        ("silent seeds", "silent_seeds", list_or(&info.silent_seeds, ", ", "none")),
         ("coordinate", "coordinate", info.coordinate.as_ref().map_or("off".to_owned(), coordinate)),
         ("view hash", "view_hash", info.view_hash.clone()),
         (

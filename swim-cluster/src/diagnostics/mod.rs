@@ -15,7 +15,8 @@ pub use shortage::LastShortage;
 pub use swim_core::{ConvergenceStats, Coordinate, RoundTripEstimate, Stats, UnreachedReason};
 pub use swim_node::diagnostics::{
     Contact, Counters, FailedProbe, Impairment, Incident, Isolation, Missing, RelayReport,
-    RoundTrip, RoundTripError, SessionCounts, Standstill, StateCounts, StreamContact, Unreached,
+    RoundTrip, RoundTripError, SessionCounts, SilentSeeds, Standstill, StateCounts, StreamContact,
+    Unreached,
 };
 pub use swim_transport::{NetStats, Shortage};
 pub use watch::WatchState;

@@ -13,7 +13,7 @@ pub use counters::Counters;
 pub use history::{FailedProbe, Incident, RelayReport};
 pub use impairment::Impairment;
 pub use round_trip::RoundTrip;
-pub use status::{Isolation, Missing, SessionCounts, Standstill, StateCounts, Status};
+pub use status::{Isolation, Missing, SessionCounts, SilentSeeds, Standstill, StateCounts, Status};
 pub use unreached::Unreached;
 
 pub use crate::error::RoundTripError;

@@ -28,8 +28,13 @@ pub struct Status {
     pub unanswered_seeds: Vec<Unanswered>,
     /// Whether the node has found its cluster.
     pub joined: bool,
-    /// Whether a member has also confirmed that it reaches the node. Stays true.
+    /// Set while a seed that has started the cluster may only be cut off from the other seeds.
+    pub silent_seeds: Option<SilentSeeds>,
+    /// Whether a member has confirmed that it reaches the node. Stays true, except while the node
+    /// is `outside`.
     pub ready: bool,
+    /// Whether the cluster rejects the node after its join. `unreached` has the cause.
+    pub outside: bool,
     /// Whether the member that the node last asked reaches it. Unlike `ready`, this is false for a
     /// node that has started its own cluster and asked nobody.
     pub reached: bool,
@@ -50,6 +55,20 @@ pub struct Status {
     /// The source of the last request for a watch, if its sender advertises another IP. Such a
     /// watch may have passed a proxy, and is not granted.
     pub indirect_watch: Option<IpAddr>,
+}
+
+/// The other seeds of a node that has started the cluster, and has met no member since.
+///
+/// This ends for good with the first member, or when each other seed has refused a connection, has
+/// answered, or has left the list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SilentSeeds {
+    /// The seeds with a silent host or without an address, as they are configured. Never empty.
+    pub seeds: Vec<String>,
+    /// Whether the node remembered no member at its start. Its answers are then marked as stale
+    /// because of these seeds. Any other node awaits its members instead.
+    pub is_new: bool,
 }
 
 /// A time in which the node could not run, because it was paused, suspended or had no CPU time.

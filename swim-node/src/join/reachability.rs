@@ -73,6 +73,11 @@ impl ReachabilityQuestion {
         self.is_required && !self.is_settled
     }
 
+    /// Returns true if the question to this address has no answer yet.
+    pub(super) fn awaits(&self, address: SocketAddr) -> bool {
+        self.is_asked && self.member == Some(address)
+    }
+
     /// Returns true if the latest answer was a "yes", or came from an older member.
     pub(crate) fn is_reached(&self, now: Instant) -> bool {
         self.is_settled && self.unreached(now).is_none()
@@ -213,11 +218,11 @@ impl ReachabilityQuestion {
     }
 
     /// Handles an ack of the ping that went with the question.
-    pub(crate) fn handle_ack(&mut self, env: &mut Env, member: SocketAddr) {
+    pub(super) fn handle_ack(&mut self, env: &mut Env, member: SocketAddr) {
         if self.is_unanswered(env.now) {
             // An older member cannot disprove the "no" of another one.
             self.handle_no_answer(env, member);
-        } else if self.is_asked && self.member == Some(member) {
+        } else if self.awaits(member) {
             log!(DEBUG, %member, "an older agent does not say whether it reaches this agent");
             self.unreached = None;
             self.settle();
@@ -267,7 +272,7 @@ impl ReachabilityQuestion {
 
     /// Asks another member if the question to this one was not answered.
     pub(super) fn handle_no_answer(&mut self, env: &mut Env, to: SocketAddr) {
-        if self.is_asked && self.member == Some(to) {
+        if self.awaits(to) {
             self.handle_failure(other_member(env, to), env.now);
         }
     }
@@ -344,7 +349,7 @@ pub(super) fn other_member(env: &mut Env, except: SocketAddr) -> Option<SocketAd
     env.random.choose(&members).map(|member| member.address)
 }
 
-fn question(protocol: &GossipProtocol) -> MessageRef<'_> {
+pub(super) fn question(protocol: &GossipProtocol) -> MessageRef<'_> {
     let local = protocol.local_record();
     MessageRef::Reachability {
         node: local.id.as_str(),

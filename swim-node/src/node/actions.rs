@@ -172,7 +172,7 @@ impl NodeCore {
     }
 
     fn handle_member_event(&mut self, event: MemberEvent) {
-        self.joiner.handle_member_event(&event, self.env.now);
+        self.joiner.handle_member_event(&event, self.view.members(), self.env.now);
         self.guard.handle_member_event(&event);
         let has_joined = event.kind == EventKind::Joined || event.reason == Reason::Restarted;
         if has_joined {

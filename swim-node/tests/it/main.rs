@@ -9,6 +9,7 @@ mod guard;
 mod joiner;
 mod links;
 mod network;
+mod outside;
 mod referrals;
 mod rejected_peers;
 mod requests;

@@ -12,7 +12,9 @@ const NAMED_SEEDS: usize = 3;
 /// Returns the error for a client that gets no answer in a [partial](Knowledge::is_partial) row.
 pub(super) fn error(row: Knowledge, status: &Status) -> String {
     let awaited = &status.members_awaited;
-    if !status.joined && status.join_attempts.unwrap_or_default() == 0 {
+    if status.outside {
+        "the cluster rejects this agent; see swim info".to_owned()
+    } else if !status.joined && status.join_attempts.unwrap_or_default() == 0 {
         "this agent is still joining its cluster; try again in a moment".to_owned()
     } else if !status.joined {
         let seeds = status.unanswered_seeds.iter().take(NAMED_SEEDS);

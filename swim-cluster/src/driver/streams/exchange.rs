@@ -151,7 +151,9 @@ impl Failure {
             Self::Connect(error) | Self::Stream(error) | Self::Read(ReadError::Io(error)) => {
                 Some(error.kind())
             }
-            Self::ConnectTimeout | Self::Timeout(_) => Some(io::ErrorKind::TimedOut),
+            Self::ConnectTimeout | Self::Timeout(_) | Self::Read(ReadError::HeaderTimeout(_)) => {
+                Some(io::ErrorKind::TimedOut)
+            }
             _ => None,
         };
         StreamFailure::new(self.kind(), self.to_string(), kind)

@@ -1,0 +1,183 @@
+//! Finds out that the cluster rejects a node that has joined it: another agent has taken its place
+//! in a full table or its name, or the members no longer admit it.
+//!
+//! [`phases`] decides, from the [`probers`] and the answers of a [`poll`]. This file gives it the
+//! facts of the node, and sends its questions.
+
+mod phases;
+mod poll;
+mod probers;
+#[cfg(test)]
+mod tests;
+
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use swim_core::{GossipMessage, Kind, MemberState, Reachability, Seq, UnreachedReason};
+
+use super::reachability::question;
+use super::seeds::SeedJoin;
+use super::{Joiner, has_live_member};
+use crate::diagnostics::unreached::Unreached;
+use crate::env::Env;
+use crate::outbox::Outbox;
+use crate::random::Random;
+use crate::view::members::Members;
+pub(crate) use phases::Acceptance;
+use phases::{Facts, Group};
+use poll::{Candidate, MAX_PEERS, Question, Reply};
+use probers::{MAX_PROBERS, NameHash};
+
+impl Joiner {
+    /// Asks members whether they list this node, if that is due. `is_isolated` means that nothing
+    /// arrives. Returns false if the acceptance cannot have changed.
+    #[inline]
+    pub(crate) fn check_acceptance(
+        &mut self,
+        env: &mut Env,
+        outbox: &mut Outbox,
+        members: &Members,
+        is_isolated: impl FnOnce() -> bool,
+    ) -> bool {
+        let is_due = self.acceptance.is_due(env.now);
+        if is_due {
+            self.send_due_questions(env, outbox, members, is_isolated());
+        }
+        is_due
+    }
+
+    fn send_due_questions(
+        &mut self,
+        env: &mut Env,
+        outbox: &mut Outbox,
+        members: &Members,
+        is_isolated: bool,
+    ) {
+        let (now, live) = (env.now, members.live_count());
+        let facts = Facts {
+            others: live.saturating_sub(1),
+            is_at_limit: env.protocol.held_count() + members.failed_count() >= self.max_members,
+            may_ask: !self.is_in_first_join() && !self.reachability.port.is_closed(now),
+        };
+        // A node with a full table has its cluster, and would reject the peer itself.
+        let has_room = live < self.max_members;
+        let mut find = |group| match group {
+            _ if env.is_leaving() => Vec::new(),
+            Group::Alive if !is_isolated => sample(alive(members), &mut env.random),
+            Group::Unlisted if has_room => sample(unlisted(env, &self.seeds), &mut env.random),
+            Group::At(address) if has_room && !has_live_member(&env.protocol, &address) => {
+                vec![Candidate { address, name: None, may_join: true }]
+            }
+            _ => Vec::new(),
+        };
+        for Question { to, joins } in self.acceptance.check(facts, &mut find, now) {
+            if joins {
+                // `extend_request` adds the question.
+                env.actions.extend(env.protocol.send_join_requests(&[to]));
+            } else {
+                outbox.send_by_stream(to, question(&env.protocol));
+                outbox.send_by_stream(to, Kind::Ping(Seq::Reachability, "?").write());
+            }
+        }
+    }
+
+    /// Returns true while this node is not ready anyway, and its join finds out why.
+    fn is_in_first_join(&self) -> bool {
+        !self.seeds.has_joined() || self.reachability.is_pending()
+    }
+
+    /// Returns why this node is no part of its cluster, if that is because of a rejection.
+    pub(crate) fn rejection(&self, env: &Env) -> Option<&Unreached> {
+        if self.acceptance.is_outside() {
+            return self.acceptance.cause();
+        }
+        let unreached = self.reachability.unreached(env.now)?;
+        let is_rejected = self.is_in_first_join() && unreached.reason != UnreachedReason::NoAnswer;
+        is_rejected.then_some(unreached)
+    }
+
+    /// Handles the answer at the address of a former member, which releases the `delayed` messages.
+    /// There are none if another agent is there.
+    pub(crate) fn handle_former_member(
+        &mut self,
+        address: SocketAddr,
+        delayed: &[(GossipMessage, bool)],
+        now: Instant,
+    ) {
+        // A join request shows a rejection by itself.
+        let is_join = delayed.iter().any(|(it, _)| matches!(it, GossipMessage::SyncRequest { .. }));
+        if !delayed.is_empty() && !is_join {
+            self.acceptance.handle_running_peer(address, now);
+        }
+    }
+
+    /// Passes on the answer of a peer that lists a node of this name at `listed_addr`.
+    pub(super) fn handle_poll_answer(
+        &mut self,
+        env: &Env,
+        member: SocketAddr,
+        listed_addr: SocketAddr,
+        answer: Reachability,
+    ) {
+        let advertise_addr = env.protocol.local_record().address;
+        let reply = match answer {
+            Reachability::Reached | Reachability::Unreached(UnreachedReason::NoAnswer) => {
+                Reply::Accepted
+            }
+            Reachability::Pending => Reply::Pending,
+            Reachability::Unreached(reason) => {
+                Reply::Rejected(Unreached { member, advertise_addr, listed_addr, reason })
+            }
+        };
+        self.acceptance.handle_reply(member, reply);
+    }
+
+    /// Handles the ack of the ping that has followed a question.
+    pub(crate) fn handle_question_ack(&mut self, env: &mut Env, from: SocketAddr, name: &str) {
+        let name = (name != env.own_name()).then(|| NameHash::of(name));
+        self.acceptance.handle_ack(from, name, env.now);
+        self.reachability.handle_ack(env, from);
+    }
+}
+
+/// Returns the other Alive members. O(n).
+fn alive(members: &Members) -> Vec<Candidate> {
+    let (own, mut found) = (members.views().local().name(), Vec::new());
+    for member in members.views().live() {
+        if member.state() == MemberState::Alive && member.name() != own {
+            let name = Some(NameHash::of(member.name()));
+            found.push(Candidate { address: member.address(), name, may_join: true });
+        }
+    }
+    found
+}
+
+/// Returns the seeds and the dead members at whose addresses no member is live. O(n).
+fn unlisted(env: &Env, seeds: &SeedJoin) -> Vec<Candidate> {
+    let mut found = Vec::new();
+    let mut add = |address, name: Option<&str>, may_join| {
+        if !has_live_member(&env.protocol, &address) {
+            found.push(Candidate { address, name: name.map(NameHash::of), may_join });
+        }
+    };
+    for address in seeds.addresses() {
+        add(address, None, true);
+    }
+    for member in env.protocol.records().filter(|it| it.state == MemberState::Dead) {
+        add(member.address, Some(member.id.as_str()), true);
+    }
+    // These may be from before a restart, with which this node has moved to another cluster.
+    for member in env.unlisted.failed.iter() {
+        add(member.address(), Some(member.name()), false);
+    }
+    found
+}
+
+/// Returns random candidates: enough for a poll, even if the probers are among them.
+fn sample(mut all: Vec<Candidate>, random: &mut Random) -> Vec<Candidate> {
+    let mut chosen = Vec::new();
+    while chosen.len() < MAX_PEERS + MAX_PROBERS && !all.is_empty() {
+        chosen.push(all.swap_remove((random.word() % all.len() as u64) as usize));
+    }
+    chosen
+}

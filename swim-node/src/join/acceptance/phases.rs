@@ -1,0 +1,408 @@
+//! Decides when a node asks whether it is still listed, and what the answers mean.
+//!
+//! Members answer the pings of a node that they reject, but they do not probe it. So a node asks
+//! when too few *different* members probe it: rejected nodes may still probe each other. It also
+//! asks a seed or a failed member that answers, and yet does not become live.
+//!
+//! All times are in periods, so that an idle cluster with rare probes asks nothing either.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use swim_core::UnreachedReason;
+
+use super::poll::{Candidate, MAX_PEERS, Poll, Question, Reply};
+use super::probers::{MAX_PROBERS, NameHash, Probers};
+use crate::diagnostics::unreached::Unreached;
+
+/// Shortest period. Other members may have a longer probe interval than this node.
+const MIN_PERIOD: Duration = Duration::from_secs(1);
+/// Periods for which a probe counts. Among up to eight members, each one probes each other one
+/// within 13 periods. In a larger cluster with random targets, fewer than two members probe a node
+/// in one of 20 million windows.
+const WINDOW: u32 = 20;
+/// Periods in which the probes must arrive after an absence.
+const WINDOW_AFTER_ABSENCE: u32 = 10;
+/// Periods in which a peer that has answered can become live, and before a poll is tried again.
+const GRACE: u32 = 3;
+/// Periods between two rounds of questions while members reject this node.
+const ROUND: u32 = 10;
+/// Periods after which a rejection that was not repeated ends. Its sender may be gone for good.
+const REJECTION_LIFETIME: u32 = 45;
+/// Longest pause in periods after polls that all peers have answered.
+const MAX_PAUSE: u32 = 3_600;
+/// Number of members that are asked at first, so that one of them may be silent.
+const FIRST_PEERS: usize = 3;
+
+/// The state of the node that the decisions depend on.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Facts {
+    /// Number of other live members.
+    pub(super) others: usize,
+    /// Whether the members that the node knows, in any state, would fill its own table.
+    pub(super) is_at_limit: bool,
+    /// Whether the node has no other explanation for missing probes, such as a closed port.
+    pub(super) may_ask: bool,
+}
+
+/// The peers from which candidates are wanted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Group {
+    /// A sample of the Alive members.
+    Alive,
+    /// A sample of the seeds and the failed members that are not live.
+    Unlisted,
+    /// The peer at this address, unless it is live by now.
+    At(SocketAddr),
+}
+
+#[derive(Debug)]
+enum Phase {
+    /// Nothing shows a rejection.
+    Listed,
+    /// The node is back after an absence, and counts its probes.
+    Returned,
+    /// It asks, and nobody has rejected it.
+    Asking(Poll),
+    /// One peer rejects it, and may be misconfigured. It asks further ones.
+    Confirming(Poll),
+    /// At least two members reject it, but more members probe it. Either side may be at fault.
+    Disputed(Poll, Unreached),
+    /// Its cluster rejects it.
+    Outside(Poll, Unreached),
+}
+
+/// Whether the cluster accepts this node.
+#[derive(Debug)]
+pub(crate) struct Acceptance {
+    phase: Phase,
+    period: Duration,
+    probers: Probers,
+    /// Only probes after this time count.
+    since: Instant,
+    /// When the last member joined. It may take a while to list this node.
+    last_join: Instant,
+    next_check: Instant,
+    /// No poll starts for a lack of probes before this time.
+    next_poll: Instant,
+    /// Periods of the last pause after a poll; 0 once enough probes have arrived.
+    pause: u32,
+    /// The peers that have answered without being live, and when they are asked. Oldest first.
+    answering: Vec<(SocketAddr, Instant)>,
+}
+
+impl Acceptance {
+    /// `probe_interval` is the configured one. The current one is long after an outage.
+    pub(crate) fn new(probe_interval: Duration, now: Instant) -> Self {
+        Self {
+            phase: Phase::Listed,
+            period: probe_interval.max(MIN_PERIOD),
+            probers: Probers::new(now),
+            since: now,
+            last_join: now,
+            next_check: now,
+            next_poll: now,
+            pause: 0,
+            answering: Vec::new(),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn is_outside(&self) -> bool {
+        matches!(self.phase, Phase::Outside(..))
+    }
+
+    #[inline]
+    pub(crate) fn is_disputed(&self) -> bool {
+        matches!(self.phase, Phase::Disputed(..))
+    }
+
+    /// Returns why members reject this node, if it is outside or disputed.
+    pub(crate) fn cause(&self) -> Option<&Unreached> {
+        match &self.phase {
+            Phase::Disputed(_, why) | Phase::Outside(_, why) => Some(why),
+            _ => None,
+        }
+    }
+
+    /// Returns when the next check is due. A listed node needs no timer besides that of its probes.
+    #[inline]
+    pub(crate) fn next_timeout(&self) -> Option<Instant> {
+        let is_idle = matches!(self.phase, Phase::Listed) && self.answering.is_empty();
+        (!is_idle).then_some(self.next_check)
+    }
+
+    #[inline]
+    pub(super) fn is_due(&self, now: Instant) -> bool {
+        self.next_check <= now
+    }
+
+    #[inline]
+    pub(crate) fn handle_probe(&mut self, name: &str, now: Instant) {
+        self.probers.record(NameHash::of(name), now);
+    }
+
+    /// Notes that another member has joined or restarted.
+    pub(crate) fn handle_join(&mut self, now: Instant) {
+        self.last_join = now;
+    }
+
+    /// Notes that a suspected or dead member is back, and that `alive` of `all` were not silent. A
+    /// node that was cut off with a group notices its absence only in this way.
+    pub(crate) fn handle_return(&mut self, alive: usize, all: usize, now: Instant) {
+        if 3 * alive < 2 * all {
+            self.handle_absence(now);
+        }
+    }
+
+    /// Notes the end of a time in which members may have given this node's place or name away.
+    pub(crate) fn handle_absence(&mut self, now: Instant) {
+        // Frequent short absences must not put the check off without end.
+        let is_counting = matches!(self.phase, Phase::Returned) && now < self.end_of_count();
+        if self.poll().is_none() && !is_counting {
+            // Old probes may still wait in the socket.
+            self.since = now + self.period;
+            (self.phase, self.pause, self.next_poll) = (Phase::Returned, 0, now);
+            self.next_check = self.end_of_count();
+        }
+    }
+
+    /// Notes that an agent runs at the address of a seed or a former member.
+    pub(crate) fn handle_running_peer(&mut self, address: SocketAddr, now: Instant) {
+        let is_new = self.answering.iter().all(|(known, _)| *known != address);
+        if is_new && self.answering.len() < MAX_PEERS {
+            self.answering.push((address, now + self.period * GRACE));
+        }
+    }
+
+    /// Returns true if a question to this address has no reply yet.
+    pub(crate) fn awaits(&self, address: SocketAddr) -> bool {
+        self.poll().is_some_and(|poll| poll.awaits(address))
+    }
+
+    pub(super) fn handle_reply(&mut self, from: SocketAddr, reply: Reply) {
+        if let Some(poll) = self.poll_mut() {
+            poll.handle_reply(from, reply);
+        }
+    }
+
+    /// See [`Poll::handle_ack`].
+    pub(super) fn handle_ack(&mut self, from: SocketAddr, name: Option<NameHash>, now: Instant) {
+        if let Some(poll) = self.poll_mut() {
+            poll.handle_ack(from, name, now);
+            self.next_check = now;
+        }
+    }
+
+    /// Takes the steps that are due, and returns the questions to send.
+    pub(super) fn check(
+        &mut self,
+        facts: Facts,
+        find: &mut dyn FnMut(Group) -> Vec<Candidate>,
+        now: Instant,
+    ) -> Vec<Question> {
+        let was = (self.is_outside(), self.is_disputed());
+        self.phase = match std::mem::replace(&mut self.phase, Phase::Listed) {
+            Phase::Listed | Phase::Returned if !facts.may_ask => {
+                self.since = now;
+                self.answering.clear();
+                Phase::Listed
+            }
+            Phase::Returned if now < self.end_of_count() => Phase::Returned,
+            Phase::Returned => {
+                let needed = facts.others.saturating_sub(1).clamp(1, MAX_PROBERS);
+                self.start_poll(self.recent_probers(now).count() < needed, find, now)
+            }
+            Phase::Listed => {
+                let lacks_probes = self.follow_probes(facts.others, now);
+                self.start_poll(lacks_probes, find, now)
+            }
+            Phase::Asking(mut poll) => {
+                let is_rejected = !poll.rejections().is_empty();
+                if is_rejected {
+                    self.widen(&mut poll, MAX_PEERS, facts, find, now);
+                }
+                self.continue_poll(poll, facts, find, now)
+            }
+            Phase::Confirming(poll) | Phase::Disputed(poll, _) | Phase::Outside(poll, _) => {
+                self.continue_poll(poll, facts, find, now)
+            }
+        };
+        if was != (self.is_outside(), self.is_disputed()) {
+            self.log_phase();
+        }
+        let questions = self.poll_mut().map(|it| it.take_questions(now)).unwrap_or_default();
+        let next = now + self.period;
+        self.next_check = self.poll().and_then(Poll::next_timeout).map_or(next, |at| at.min(next));
+        questions
+    }
+
+    fn end_of_count(&self) -> Instant {
+        self.since + self.period * WINDOW_AFTER_ABSENCE
+    }
+
+    fn recent_probers(&self, now: Instant) -> impl Iterator<Item = NameHash> {
+        let start = now.checked_sub(self.period * WINDOW).unwrap_or(self.since);
+        self.probers.after(start.max(self.since))
+    }
+
+    /// Returns true if a poll is due, because a whole window has had too few probers.
+    fn follow_probes(&mut self, others: usize, now: Instant) -> bool {
+        let window = self.period * WINDOW;
+        if others == 0 {
+            self.since = now;
+        }
+        let needed = if others <= 2 || now < self.last_join + window {
+            1
+        } else if others <= MAX_PROBERS + 1 {
+            // A single member that rejects this node changes nothing.
+            others - 1
+        } else {
+            2
+        };
+        if self.recent_probers(now).nth(needed - 1).is_some() {
+            (self.pause, self.next_poll) = (0, now);
+            return false;
+        }
+        now >= self.since + window && now >= self.next_poll
+    }
+
+    fn start_poll(
+        &mut self,
+        lacks_probes: bool,
+        find: &mut dyn FnMut(Group) -> Vec<Candidate>,
+        now: Instant,
+    ) -> Phase {
+        if !lacks_probes && self.answering.is_empty() {
+            return Phase::Listed;
+        }
+        let mut poll = Poll::new(self.recent_probers(now).count(), now);
+        if lacks_probes {
+            poll.fill(self.without_probers(find(Group::Alive), now), FIRST_PEERS, now);
+            self.next_poll = now + self.period * GRACE;
+        }
+        self.add_answering(&mut poll, find, now);
+        if poll.is_empty() { Phase::Listed } else { Phase::Asking(poll) }
+    }
+
+    fn without_probers(&self, mut members: Vec<Candidate>, now: Instant) -> Vec<Candidate> {
+        members.retain(|it| self.recent_probers(now).all(|name| it.name != Some(name)));
+        members
+    }
+
+    fn add_answering(
+        &mut self,
+        poll: &mut Poll,
+        find: &mut dyn FnMut(Group) -> Vec<Candidate>,
+        now: Instant,
+    ) {
+        let due = self.answering.partition_point(|(_, at)| *at <= now);
+        for (address, _) in self.answering.drain(..due) {
+            find(Group::At(address)).into_iter().for_each(|it| poll.insert(it, now));
+        }
+    }
+
+    /// Adds the peers that may reject this node too, until the poll has `size`.
+    fn widen(
+        &self,
+        poll: &mut Poll,
+        size: usize,
+        facts: Facts,
+        find: &mut dyn FnMut(Group) -> Vec<Candidate>,
+        now: Instant,
+    ) {
+        if self.recent_probers(now).count() < facts.others.min(MAX_PROBERS) {
+            poll.fill(self.without_probers(find(Group::Alive), now), size, now);
+        }
+        poll.fill(find(Group::Unlisted), size, now);
+    }
+
+    /// Returns the phase that the answers so far show. Starts the next round if that is due.
+    fn continue_poll(
+        &mut self,
+        mut poll: Poll,
+        facts: Facts,
+        find: &mut dyn FnMut(Group) -> Vec<Candidate>,
+        now: Instant,
+    ) -> Phase {
+        poll.expire(self.period * REJECTION_LIFETIME, now);
+        self.add_answering(&mut poll, find, now);
+        let (rejections, is_over) = (poll.rejections(), poll.next_timeout().is_none());
+        let Some(why) = rejections.first().map(|it| it.why.clone()) else {
+            return if is_over { self.end_poll(&poll, now) } else { Phase::Asking(poll) };
+        };
+        let accepts = |name: &NameHash| rejections.iter().all(|it| it.by != *name);
+        let accepting = self.recent_probers(now).filter(accepts).count();
+        let is_outside = match rejections.len() {
+            1 => accepting == 0 && facts.others <= 1 && shows_replacement(&why, facts),
+            rejecting => rejecting >= accepting,
+        };
+        if !is_outside && rejections.len() == 1 {
+            return if is_over { self.end_poll(&poll, now) } else { Phase::Confirming(poll) };
+        }
+        // A further prober is the first sign of a return.
+        let probers = self.recent_probers(now).count();
+        let pause = if probers > poll.probers { 1 } else { ROUND };
+        if is_over && now >= poll.started + self.period * pause {
+            let size = (accepting + FIRST_PEERS).min(MAX_PEERS);
+            poll.repeat(size, probers, now);
+            self.widen(&mut poll, size, facts, find, now);
+        }
+        if is_outside { Phase::Outside(poll, why) } else { Phase::Disputed(poll, why) }
+    }
+
+    /// Delays the next poll, more and more if the probes stay missing for another reason.
+    fn end_poll(&mut self, poll: &Poll, now: Instant) -> Phase {
+        let (least, most) =
+            if poll.has_silent_peer() { (GRACE, WINDOW) } else { (WINDOW, MAX_PAUSE) };
+        self.pause = (self.pause * 2).clamp(least, most);
+        self.next_poll = now + self.period * self.pause;
+        Phase::Listed
+    }
+
+    fn log_phase(&self) {
+        match &self.phase {
+            Phase::Outside(_, why) => log!(
+                WARN,
+                setting = why.setting(),
+                "the cluster rejects this agent, so it is not ready and its answers are stale: {why}"
+            ),
+            Phase::Disputed(_, why) => log!(
+                WARN,
+                setting = why.setting(),
+                "several members reject this agent, so its answers are marked as stale: {why}"
+            ),
+            _ => log!(INFO, "the cluster no longer rejects this agent"),
+        }
+    }
+
+    fn poll(&self) -> Option<&Poll> {
+        match &self.phase {
+            Phase::Listed | Phase::Returned => None,
+            Phase::Asking(poll)
+            | Phase::Confirming(poll)
+            | Phase::Disputed(poll, _)
+            | Phase::Outside(poll, _) => Some(poll),
+        }
+    }
+
+    fn poll_mut(&mut self) -> Option<&mut Poll> {
+        match &mut self.phase {
+            Phase::Listed | Phase::Returned => None,
+            Phase::Asking(poll)
+            | Phase::Confirming(poll)
+            | Phase::Disputed(poll, _)
+            | Phase::Outside(poll, _) => Some(poll),
+        }
+    }
+}
+
+/// Returns true if one rejection shows that another agent has the name or the place of this node.
+/// A full table shows that only if this node's own limit explains it.
+fn shows_replacement(why: &Unreached, facts: Facts) -> bool {
+    match why.reason {
+        UnreachedReason::NameConflict => why.listed_addr != why.advertise_addr,
+        UnreachedReason::TableFull => facts.is_at_limit,
+        _ => false,
+    }
+}

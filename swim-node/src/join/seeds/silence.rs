@@ -1,0 +1,84 @@
+//! Decides whether a seed that has started the cluster may only be cut off from a running one.
+//!
+//! A host that refuses a connection has no agent, and one that answers is reached. Only silence
+//! leaves both open. The doubt never returns once it has ended: a seed that is added later, as when
+//! a single replica is scaled up, says nothing about the start.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+
+use super::SeedJoin;
+use crate::error::NoAnswer;
+use crate::transport::FailureKind;
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// The node has neither started the cluster nor met a member.
+    #[default]
+    Starting,
+    /// It has started the cluster, and another seed is silent.
+    Silent,
+    Over,
+}
+
+/// The silence of the other seeds since the start of this node.
+#[derive(Debug, Default)]
+pub(super) struct Silence {
+    phase: Phase,
+    /// The addresses of seeds that have refused or answered a request.
+    responsive: BTreeSet<SocketAddr>,
+}
+
+impl Silence {
+    pub(super) fn handle_cluster_start(&mut self) {
+        if self.phase == Phase::Starting {
+            self.phase = Phase::Silent;
+        }
+    }
+
+    pub(super) fn handle_failure(&mut self, to: SocketAddr, kind: FailureKind, why: &NoAnswer) {
+        // The kernel of a frozen process accepts connections too.
+        let has_answered = kind.was_connected() && why.kind != Some(ErrorKind::TimedOut);
+        let has_refused = why.kind == Some(ErrorKind::ConnectionRefused);
+        if self.phase != Phase::Over && (has_answered || has_refused) {
+            self.responsive.insert(to);
+        }
+    }
+
+    /// Drops the addresses that are no longer asked.
+    pub(super) fn retain(&mut self, is_asked: impl Fn(&SocketAddr) -> bool) {
+        self.responsive.retain(is_asked);
+    }
+
+    fn end(&mut self) {
+        *self = Self { phase: Phase::Over, responsive: BTreeSet::new() };
+    }
+}
+
+impl SeedJoin {
+    /// Returns true while this node has started the cluster and met nobody, and a seed is silent.
+    #[inline]
+    pub(crate) fn has_silent_seeds(&self) -> bool {
+        self.silence.phase == Phase::Silent
+    }
+
+    /// Returns the other seeds that have neither refused nor answered. A name without an address
+    /// counts, because a host without a network resolves none.
+    pub(crate) fn silent_seeds(&self) -> impl Iterator<Item = &String> {
+        let silent = self.addresses.silent(|address| !self.silence.responsive.contains(address));
+        silent
+            .filter(|seed| self.addresses.is_resolved(seed) || !self.own_address.is_named_by(seed))
+    }
+
+    pub(crate) fn handle_first_member(&mut self) {
+        self.silence.end();
+    }
+
+    /// Ends the silence if no seed is silent any more.
+    pub(super) fn follow_silence(&mut self) {
+        if self.has_silent_seeds() && self.silent_seeds().next().is_none() {
+            self.silence.end();
+        }
+    }
+}
