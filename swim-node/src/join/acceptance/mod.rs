@@ -15,9 +15,10 @@ use std::time::Instant;
 
 use swim_core::{GossipMessage, Kind, MemberState, Reachability, Seq, UnreachedReason};
 
+use super::Joiner;
+use super::own_address::without_scope;
 use super::reachability::question;
 use super::seeds::SeedJoin;
-use super::{Joiner, has_live_member};
 use crate::diagnostics::unreached::Unreached;
 use crate::env::Env;
 use crate::outbox::Outbox;
@@ -65,7 +66,7 @@ impl Joiner {
             _ if env.is_leaving() => Vec::new(),
             Group::Alive if !is_isolated => sample(alive(members), &mut env.random),
             Group::Unlisted if has_room => sample(unlisted(env, &self.seeds), &mut env.random),
-            Group::At(address) if has_room && !has_live_member(&env.protocol, &address) => {
+            Group::At(address) if has_room && is_missed(env, &address) => {
                 vec![Candidate { address, name: None, may_join: true }]
             }
             _ => Vec::new(),
@@ -140,6 +141,11 @@ impl Joiner {
     }
 }
 
+/// Returns false if the member at an address is live, or has left. It answers for a moment then.
+fn is_missed(env: &Env, address: &SocketAddr) -> bool {
+    env.protocol.record_at(&without_scope(*address)).is_none_or(|it| it.state == MemberState::Dead)
+}
+
 /// Returns the other Alive members. O(n).
 fn alive(members: &Members) -> Vec<Candidate> {
     let (own, mut found) = (members.views().local().name(), Vec::new());
@@ -156,7 +162,7 @@ fn alive(members: &Members) -> Vec<Candidate> {
 fn unlisted(env: &Env, seeds: &SeedJoin) -> Vec<Candidate> {
     let mut found = Vec::new();
     let mut add = |address, name: Option<&str>, may_join| {
-        if !has_live_member(&env.protocol, &address) {
+        if is_missed(env, &address) {
             found.push(Candidate { address, name: name.map(NameHash::of), may_join });
         }
     };

@@ -159,10 +159,14 @@ impl Acceptance {
     pub(crate) fn handle_absence(&mut self, now: Instant) {
         // Frequent short absences must not put the check off without end.
         let is_counting = matches!(self.phase, Phase::Returned) && now < self.end_of_count();
-        if self.poll().is_none() && !is_counting {
-            // Old probes may still wait in the socket.
-            self.since = now + self.period;
-            (self.phase, self.pause, self.next_poll) = (Phase::Returned, 0, now);
+        if is_counting || self.cause().is_some() {
+            return;
+        }
+        // Old probes may still wait in the socket.
+        self.since = now + self.period;
+        (self.pause, self.next_poll) = (0, now);
+        if self.poll().is_none() {
+            self.phase = Phase::Returned;
             self.next_check = self.end_of_count();
         }
     }
@@ -353,6 +357,10 @@ impl Acceptance {
 
     /// Delays the next poll, more and more if the probes stay missing for another reason.
     fn end_poll(&mut self, poll: &Poll, now: Instant) -> Phase {
+        if self.since > poll.started {
+            // The answers may be from before an absence.
+            return Phase::Returned;
+        }
         let (least, most) =
             if poll.has_silent_peer() { (GRACE, WINDOW) } else { (WINDOW, MAX_PAUSE) };
         self.pause = (self.pause * 2).clamp(least, most);
