@@ -1,8 +1,9 @@
 //! A leave is no death, and a death is no leave.
 //!
-//! A member that saw a process leave never lists it as dead. With a data directory, that holds across
-//! restarts of the member. In a calm cluster, all members see the leave. A member that has missed it
-//! learns of it from any running one that saw it. The removal of an ended process counts as its leave.
+//! A member that saw a process leave never lists it as dead. With a data directory, that holds
+//! across restarts of the member. In a calm cluster, all members see the leave. A member that has
+//! missed it learns of it from any running one that saw it. The removal of an ended process counts
+//! as its leave.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -88,8 +89,8 @@ fn departures<'a>(history: &'a History, gone: &'a Process) -> impl Iterator<Item
     gone.began_leave.into_iter().chain(removals.filter(|at| *at >= gone.lifetime().end))
 }
 
-/// Returns true if somebody has removed the name since the start of a process, or a later process of
-/// that name has left.
+/// Returns true if somebody has removed the name since the start of a process, or a later process
+/// of that name has left.
 fn can_be_left(history: &History, listed: &Process, now: Time) -> bool {
     let leaves = history.named(&listed.name).filter_map(|it| it.began_leave);
     let mut causes = history.removals(&listed.name).map(|(at, _)| at).chain(leaves);

@@ -176,7 +176,7 @@ impl Judge<'_> {
 
     /// Finds a member that an agent can have learned only from those that reject it.
     fn find_leak(&self, agent: &Process) -> Option<Violation> {
-        // A member may answer with its own record, so the agent can find out who has these addresses.
+        // A member may answer with its own record, so the agent finds out who is at these hosts.
         let mut hosts = BTreeSet::from_iter(self.paths.schedule.seeds_of(agent.host));
         let before = self.history.with_predecessors(agent).skip(1);
         hosts.extend(before.flat_map(|it| &it.listings).map(|it| it.host).chain([agent.host]));
