@@ -15,7 +15,7 @@ fn replaced_agent_is_unready_and_refuses_force_leave() {
     c.process.signal(Signal::STOP);
     [&a, &b].into_iter().for_each(|it| it.until_states("a:alive b:alive c:dead"));
     let d = Agent::start("d", &[&full[..], &["--join", &a.gossip.to_string()]].concat());
-    [&a, &b].into_iter().for_each(|it| it.until_states("a:alive b:alive d:alive"));
+    [&a, &b].into_iter().for_each(|it| it.until_states("a:alive b:alive c:dead d:alive"));
     c.process.signal(Signal::CONT);
 
     c.until_log("the cluster rejects this agent");
@@ -26,7 +26,7 @@ fn replaced_agent_is_unready_and_refuses_force_leave() {
     assert!(text(&problem["note"]).contains("max_members"), "{problem}");
 
     d.ok(&["leave"]);
-    a.until_states("a:alive b:alive c:alive");
+    until("it is back", || a.states().contains("c:alive"));
     until("it is ready again", || get(&c, "/readyz").0 == 200);
 }
 

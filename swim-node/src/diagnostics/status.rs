@@ -33,7 +33,7 @@ pub struct Status {
     /// Whether a member has confirmed that it reaches the node. Stays true, except while the node
     /// is `outside`.
     pub ready: bool,
-    /// Whether the cluster rejects the node after its join. `unreached` has the cause.
+    /// Whether the cluster rejects the node, which lists members. `unreached` has the cause.
     pub outside: bool,
     /// Whether the member that the node last asked reaches it. Unlike `ready`, this is false for a
     /// node that has started its own cluster and asked nobody.

@@ -11,7 +11,7 @@ use swim_cluster::{EventItem, ForceLeaveError, MemberState, Node, Options};
 use swim_transport::{Direction, Faults, Faulty, Network, Protocol};
 use tokio::time::{Instant, sleep};
 
-use crate::support::{SEED, addr, alive, buffered, sized, state, until};
+use crate::support::{SEED, addr, alive, buffered, builder, sized, state, until};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The time within which a rejected member must say so.
@@ -225,6 +225,29 @@ async fn rejected_newcomer_refuses_force_leave() {
     sleep(SECOND).await;
     let refusal = cluster.node(3).force_leave("n2", false).await.unwrap_err();
     assert!(matches!(refusal, ForceLeaveError::Refused(RemovalError::Rejected { .. })));
+}
+
+#[tokio::test(start_paused = true)]
+async fn rejected_restart_trusts_no_former_member() {
+    let (mut cluster, folder) = (Cluster::new(3).with(2).await, tempfile::tempdir().unwrap());
+    let network = cluster.network.clone();
+    let start = |boot_epoch| {
+        let options = Options { boot_epoch, ..Options::lan() };
+        builder(&network, 3).options(options).data_dir(folder.path()).spawn()
+    };
+    let first = start(1).await.unwrap();
+    alive(&first, 3).await;
+    first.stop_for_restart().await.unwrap();
+    cluster.replace(&[3], SECOND).await;
+    let node = start(2).await.unwrap();
+    for _ in 0..10 {
+        sleep(LIMIT).await;
+        let (info, members) = (node.info().await.unwrap(), node.members());
+        assert!(!info.ready && (members.live_count() == 1 || members.is_isolated()), "{info:?}");
+    }
+    cluster.node(21).leave().await.unwrap();
+    node.joined().await.unwrap();
+    assert!(!node.members().is_isolated());
 }
 
 #[tokio::test(start_paused = true)]

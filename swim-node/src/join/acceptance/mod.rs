@@ -63,7 +63,6 @@ impl Joiner {
         // A node with a full table has its cluster, and would reject the peer itself.
         let has_room = live < self.max_members;
         let mut find = |group| match group {
-            _ if env.is_leaving() => Vec::new(),
             Group::Alive if !is_isolated => sample(alive(members), &mut env.random),
             Group::Unlisted if has_room => sample(unlisted(env, &self.seeds), &mut env.random),
             Group::At(address) if has_room && is_missed(env, &address) => {
@@ -71,7 +70,11 @@ impl Joiner {
             }
             _ => Vec::new(),
         };
-        for Question { to, joins } in self.acceptance.check(facts, &mut find, now) {
+        let questions = self.acceptance.check(facts, &mut find, now);
+        if env.is_leaving() {
+            return;
+        }
+        for Question { to, joins } in questions {
             if joins {
                 // `extend_request` adds the question.
                 env.actions.extend(env.protocol.send_join_requests(&[to]));
@@ -85,6 +88,12 @@ impl Joiner {
     /// Returns true while this node is not ready anyway, and its join finds out why.
     fn is_in_first_join(&self) -> bool {
         !self.seeds.has_joined() || self.reachability.is_pending()
+    }
+
+    /// Returns true if the cluster rejects this node, although the node lists members. A restarted
+    /// one can learn of its former members without any answer to its join.
+    pub(crate) fn is_outside(&self, env: &Env) -> bool {
+        self.acceptance.is_outside() || !env.is_single_node() && self.rejection(env).is_some()
     }
 
     /// Returns why this node is no part of its cluster, if that is because of a rejection.
