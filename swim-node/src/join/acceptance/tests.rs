@@ -137,6 +137,9 @@ fn two_rejections_put_the_node_outside() {
         let mut world = World::new(others);
         world.reject(1..rejecting + 1, TableFull);
         world.run(22);
+        assert!(world.node.cause().is_some(), "{rejecting} of {others}");
+        // A narrow majority takes a second round.
+        world.run(8);
         assert!(world.node.is_outside(), "{rejecting} of {others}");
         assert_eq!(world.node.cause().map(|it| it.reason), Some(TableFull));
     }
