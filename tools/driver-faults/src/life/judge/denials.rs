@@ -73,7 +73,18 @@ fn is_known_to_peer(agent: Agent<'_>, member: Member) -> bool {
             (is_due || is_source(peer))
                 && gives(peer).min(time) > EXCHANGE_TIME
                 && peer.time_knowing() > EXCHANGE_TIME
+                && !was_away_from(peer, member)
         })
+}
+
+/// A peer that was isolated or asleep passes on no member that it has not reached since.
+fn was_away_from(peer: Agent<'_>, member: Member) -> bool {
+    let moments = peer.samples().map(|sample| (peer.at(sample.at), sample));
+    let mut apart = moments.take_while(|(it, _)| it.time_linked(peer.latest_of(member)).is_none());
+    apart.any(|(it, sample)| {
+        let has_woken = it.time_awake() < it.age().min(SLACK);
+        has_woken || it.time_isolated() > 0 && sample.services().is_some_and(|it| it.is_stale)
+    })
 }
 
 fn had_peer_lately(agent: Agent<'_>) -> bool {

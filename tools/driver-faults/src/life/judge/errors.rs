@@ -1,7 +1,7 @@
 //! No error lasts longer than the table allows.
 
 use super::agent::Agent;
-use super::table::{EXCHANGE_TIME, JOIN_TIME, SLACK, Situation};
+use super::table::{EXCHANGE_TIME, JOIN_TIME, NOTICE_TIME, SLACK, Situation};
 use crate::life::history::{Question, Sample};
 
 pub(super) fn check(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
@@ -14,7 +14,12 @@ fn objection(agent: Agent<'_>, question: Question) -> Option<&'static str> {
     if agent.samples().skip(1).any(Sample::is_current) {
         return Some("error after current answers");
     }
-    if agent.age() < JOIN_TIME + SLACK {
+    // A rejected agent can list the members that it has contacted, but has not joined.
+    let has_joined = || agent.samples().any(|it| agent.at(it.at).time_in_touch().is_some());
+    let is_rejected = agent.was_ever_rejected() && !has_joined();
+    // Until it notices the rejection, it fetches the services of those members.
+    let is_fetching = is_rejected && agent.first_contact().is_some() && agent.age() < NOTICE_TIME;
+    if agent.time_awake() < JOIN_TIME + SLACK || is_fetching {
         return None;
     }
     if agent.has_restarted() && question.name().is_some() && question.is_about(agent.life.member) {
@@ -35,10 +40,10 @@ fn objection(agent: Agent<'_>, question: Question) -> Option<&'static str> {
     }
     match agent.situation() {
         Situation::NotJoined | Situation::MaybeRejected => None,
-        _ if matches!(question, Question::Dns(_)) => None,
+        _ if is_rejected || matches!(question, Question::Dns(_)) => None,
         Situation::LoneSeed if former.is_empty() => Some("error of the last survivor"),
         Situation::LoneSeed => {
-            (agent.age() > plan.lone_time() + SLACK).then_some("error of a lone seed")
+            (agent.time_awake() > plan.lone_time() + SLACK).then_some("error of a lone seed")
         }
         Situation::Joined => {
             let alone = agent.time_without_peers().min(agent.now - agent.first_contact()?);

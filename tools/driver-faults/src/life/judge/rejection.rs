@@ -3,13 +3,10 @@
 //! A member rejects an agent while its own list is full, or has the agent's name on another host.
 
 use super::agent::Agent;
-use super::table::{SEED_TIME, SLACK};
+use super::table::{NOTICE_TIME, SEED_TIME, SLACK};
 use crate::life::history::{List, Sample};
 use crate::life::plan::SleepKind;
-use crate::plan::{Member, Millis, SECOND};
-
-/// Time in which an agent notices that two members reject it.
-const NOTICE_TIME: Millis = 30 * SECOND;
+use crate::plan::{Member, Millis};
 
 impl Agent<'_> {
     pub(super) fn was_ever_rejected(self) -> bool {
