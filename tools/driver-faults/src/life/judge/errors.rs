@@ -27,6 +27,10 @@ fn objection(agent: Agent<'_>, question: Question) -> Option<&'static str> {
     }
     let (plan, former) = (agent.plan, agent.live_at_stop());
     if let Some(in_touch) = agent.time_in_touch() {
+        // The fetch has failed during the rejection, and its next attempt comes after a pause.
+        if in_touch < NOTICE_TIME && agent.was_ever_rejected() {
+            return None;
+        }
         let steady = || agent.peers().filter(|(_, time)| *time > EXCHANGE_TIME).map(|(it, _)| it);
         let is_back = |member| steady().any(|it| it.life.member == member);
         if steady().any(|peer| peer.time_knowing() > EXCHANGE_TIME) {
