@@ -24,8 +24,8 @@ pub(super) fn check_live(
 pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
     let was_dropped = |member: Member| {
         let lists = agent.samples().skip(1).filter_map(Sample::services);
-        let mut since_drop = lists.skip_while(|it| it.members.contains(&member));
-        since_drop.any(|it| it.members.contains(&member))
+        let mut had_member = lists.map(|it| it.members.contains(&member));
+        had_member.next() == Some(false) && had_member.any(|had| had)
     };
     let is_gone =
         |member| agent.all().filter(|it| it.life.member == member).all(has_ended_long_ago);
