@@ -28,6 +28,13 @@ const FIXED_SEEDS: &[u64] = &[
     40484, // The same after a restart of both.
     40542, // Two seeds restart together after a host has moved, and find each other first.
     31352, // A restarted agent learns of a suspected seed only from its second peer.
+    // The plans from here on have a host that is away.
+    100_008, // A host returns after a member has left.
+    100_067, // A host learns of a leave from a peer that saw it.
+    100_000, // A host has lost its place, and runs `force-leave`.
+    100_004, // A host restarts after a newcomer has taken its place.
+    100_005, // A host returns, and another one has its name.
+    100_002, // A new seed finds only silent seeds.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 4;
