@@ -26,7 +26,16 @@ CARGO_TEST = re.compile(
     r"cargo test( --(package|exclude|config|test|bin)[= ]\S+"
     r"| --(quiet|workspace|lib|tests| --include-ignored))*"
 )
-JUDGES = ("accuracy", "agreement", "completeness", "deliveries", "leader", "leaves")
+JUDGES = (
+    "accuracy",
+    "agreement",
+    "completeness",
+    "deliveries",
+    "leader",
+    "leaves",
+    "revivals",
+    "standing",
+)
 MODULE = re.compile(r"^(?:pub\S* )?mod (\w+);", re.MULTILINE)
 FUNCTION = re.compile(r"((?:^ *(?:#\[|//).*\n)+) *(?:async )?fn (\w+)", re.MULTILINE)
 
