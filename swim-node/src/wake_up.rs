@@ -9,6 +9,10 @@ use crate::env::Env;
 /// Delays of at least this length are logged and shown as a standstill. Other members begin to
 /// suspect a node that does not answer for a second.
 const MIN_STANDSTILL: Duration = Duration::from_secs(1);
+/// After a standstill of this length, the members in waiting packets may have ended long ago.
+const LONG_STANDSTILL: Duration = Duration::from_secs(10);
+/// Time in which a node reads those packets. Connections wait for their turn.
+const BACKLOG_TIME: Duration = Duration::from_secs(10);
 
 /// The standstill that has just ended, until the late timers have fired.
 #[derive(Default)]
@@ -28,12 +32,15 @@ impl WakeUp {
     /// Returns the length of a standstill, if the timers were `due` long before this input.
     pub(crate) fn detect_standstill(
         &mut self,
-        env: &Env,
+        env: &mut Env,
         due: Option<Instant>,
     ) -> Option<Duration> {
         let lasted = env.now.saturating_duration_since(due?);
         if lasted < MIN_STANDSTILL {
             return None;
+        }
+        if lasted >= LONG_STANDSTILL {
+            env.stale_until = env.time + BACKLOG_TIME;
         }
         self.standstill = Some((lasted, env.protocol.stats().own_refutations));
         Some(lasted)

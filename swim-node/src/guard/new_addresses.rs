@@ -2,8 +2,7 @@
 //! there.
 //!
 //! As a result, the protocol sends only to addresses that answered, came by stream, are stored,
-//! or are seeds. A process that this node saw leave must always answer first, because the peer may
-//! have missed the leave.
+//! or are seeds. A member that [may have ended](may_have_ended) must answer first in any case.
 
 use std::cmp::Ordering;
 use std::net::SocketAddr;
@@ -100,13 +99,14 @@ impl NewAddresses {
         };
         let mut from_unknown = Vec::new();
         messages.retain_updates(|update| {
-            let has_left = env.unlisted.has_left(update.id, update.incarnation)
-                && env.protocol.held_record(update.id).is_none();
-            if is_answer && !has_left {
+            let must_answer = may_have_ended(env, update, is_answer);
+            if is_answer && !must_answer {
                 return true;
             }
             restore_last_address(&env.protocol, update);
-            let Some(address) = new_address(&env.protocol, update) else { return true };
+            let address =
+                if must_answer { update.address } else { new_address(&env.protocol, update) };
+            let Some(address) = address else { return true };
             let location = env.location(update.id, address);
             // A suspect answers no ping, but this node has had its address before the restart.
             let is_stored_suspect = is_member
@@ -116,7 +116,7 @@ impl NewAddresses {
                 is_member_stream || is_stored_suspect || is_about_sender(env, update.id, address);
             // If the transport has another peer at this address, a ping decides. The member may
             // just have taken the address over.
-            if is_accepted && !has_left && location != Location::Contradicted {
+            if is_accepted && !must_answer && location != Location::Contradicted {
                 return true;
             }
             if has_answered(challenges, address, update.id) {
@@ -137,11 +137,11 @@ impl NewAddresses {
             }
             let is_located = location == Location::Confirmed
                 || is_authenticated && location == Location::Unknown;
-            if is_located && !has_left {
+            if is_located && !must_answer {
                 return true;
             }
             let pending = PendingUpdate { from, by_stream, reporter, update: as_alive(update) };
-            let can_be_logged = pending.can_be_logged() && !has_left;
+            let can_be_logged = pending.can_be_logged() && !must_answer;
             match self.validation.hold_back(challenges, address, pending, budget, now) {
                 HoldResult::Pending { displaced } => {
                     env.counters.claims_dropped += displaced as u64;
@@ -225,6 +225,20 @@ impl NewAddresses {
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
         self.unreached.visit_tables(visit);
     }
+}
+
+/// Returns true if an update would make a process live that may have ended. Either its sender has
+/// missed a leave that this node saw, or the packet has waited during this node's standstill. The
+/// answer on a stream of this node has not waited.
+fn may_have_ended(env: &Env, update: &UpdateRef<'_>, is_answer: bool) -> bool {
+    let is_stale = env.time < env.stale_until && !is_answer;
+    let is_doubtful = is_stale || env.unlisted.has_left(update.id, update.incarnation);
+    is_doubtful
+        && update.state.is_live()
+        && env
+            .protocol
+            .held_record(update.id)
+            .is_none_or(|it| !it.state.is_live() && it.incarnation < update.incarnation)
 }
 
 /// Returns the address at which an update would place a member, if this node does not know the

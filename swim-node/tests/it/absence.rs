@@ -8,7 +8,7 @@ use swim_node::stored::{Change, Place, Standing, Stored};
 use swim_node::swim_core::{EventKind, MemberState, Reason};
 use swim_node::{Config, Event, NodeCore};
 
-use crate::support::{Cluster, SECOND, addr, config};
+use crate::support::{Cluster, SECOND, addr, config, stream_source};
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// Outlasts the tombstones of [`member`].
@@ -306,6 +306,23 @@ fn process_that_answers_overrides_its_stored_leave() {
     cluster.replace(LAST, member(LAST));
     cluster.run(10 * SECOND);
     assert!(cluster.nodes.iter().all(|it| it.members().count(MemberState::Alive) == SIZE));
+}
+
+#[test]
+fn join_that_waited_during_a_pause_adds_nobody() {
+    for size in [1, LAST] {
+        let mut cluster = Cluster::new((0..size).map(member));
+        let mut newcomer = Cluster { now: cluster.now, ..Cluster::unconnected([]) };
+        newcomer.nodes.push(NodeCore::new(later(LAST, "n5", 0), cluster.now).unwrap());
+        while newcomer.take_output(0) {}
+        let (_, _, mut request) = newcomer.in_flight.pop_front().unwrap();
+        cluster.pause(|others| others.run(LONG));
+        // The connection gets its turn after the first acks.
+        cluster.run(2 * SECOND);
+        cluster.nodes[0].handle_request(cluster.now, stream_source(LAST), &mut request).unwrap();
+        cluster.run(MINUTE);
+        assert_eq!(cluster.reporters(EventKind::Joined), [], "{size} members");
+    }
 }
 
 /// Lets a node join through `n0`. Returns the names that it lists at the moment when it is ready.

@@ -113,21 +113,12 @@ pub(crate) struct Absence {
     has_ack: bool,
     /// The last sequence number before the last absence.
     last_stale_seq: u64,
-    /// Packets until this time may have waited in a socket while the process stood still.
-    stale_until: Time,
 }
 
 impl Absence {
     pub(crate) fn new() -> Self {
         // The first period sets the deadline.
-        let (deadline, stale_until) = (Time(u64::MAX), Time::ZERO);
-        Self { phase: Phase::Present, deadline, has_ack: false, last_stale_seq: 0, stale_until }
-    }
-
-    /// Returns true if a packet must add no member, because that member may have ended long ago.
-    /// The first round of catching up brings those that run.
-    pub(super) fn has_stale_packets(&self, now: Time) -> bool {
-        self.phase == Phase::Absent && now < self.stale_until
+        Self { phase: Phase::Present, deadline: Time(u64::MAX), has_ack: false, last_stale_seq: 0 }
     }
 }
 
@@ -157,16 +148,12 @@ impl<P: Profile> Engine<P> {
     #[inline]
     pub(crate) fn notice_absence(&mut self, now: Time) {
         if now > self.membership.absence.deadline {
-            // A process that runs passes the deadline by less than that.
-            let interval = self.cx.config.probe_interval;
-            let has_stood_still = now > self.membership.absence.deadline + interval;
             self.membership.absence = Absence {
                 phase: Phase::Absent,
                 // The ack of a ping from this absence can be outdated by the next one.
                 deadline: now + longest_gap(&self.cx.config),
                 has_ack: false,
                 last_stale_seq: self.detection.probes.last_seq,
-                stale_until: if has_stood_still { now + interval } else { now },
             };
             self.cx.table.unconfirmed = Unconfirmed::All;
             self.end_absence_of_single_node();
