@@ -24,6 +24,7 @@ struct Cluster {
     max_members: usize,
     tolerate_pause: Duration,
     blocks_udp: bool,
+    has_watches: bool,
     /// While it is set, members do not admit `n3`.
     bans_third: Option<Arc<AtomicBool>>,
     starts: u32,
@@ -32,8 +33,17 @@ struct Cluster {
 impl Cluster {
     fn new(max_members: usize) -> Self {
         let (network, nodes, tolerate_pause) = (Network::new(), BTreeMap::new(), 5 * SECOND);
-        let (blocks_udp, bans_third, starts) = (false, None, 0);
-        Self { network, nodes, max_members, tolerate_pause, blocks_udp, bans_third, starts }
+        let (blocks_udp, has_watches, bans_third, starts) = (false, true, None, 0);
+        Self {
+            network,
+            nodes,
+            max_members,
+            tolerate_pause,
+            blocks_udp,
+            has_watches,
+            bans_third,
+            starts,
+        }
     }
 
     async fn with(mut self, count: u8) -> Self {
@@ -64,6 +74,7 @@ impl Cluster {
             .options(Options { seed, boot_epoch, ..Options::lan() })
             .tolerate_pause(self.tolerate_pause)
             .max_members(self.max_members)
+            .crash_evidence(self.has_watches)
             .join([SEED]);
         if let Some(is_banned) = self.bans_third.clone() {
             node = node.admit(move |it| match it.name {
@@ -115,7 +126,9 @@ impl Cluster {
     /// Asserts that these agents are outside within `limit`, and stay so. The others stay ready.
     async fn assert_outside(&self, group: &[u8], reason: UnreachedReason, limit: Duration) {
         sleep(limit).await;
-        for seconds in 0..sized(60, 400) {
+        // A later change of its own record starts the dispute about a name again.
+        let time = if reason == UnreachedReason::NameConflict { 60 } else { sized(60, 400) };
+        for seconds in 0..time {
             for (number, (node, _)) in &self.nodes {
                 let (info, is_outside) = (self.info(*number).await, group.contains(number));
                 let found = (info.outside, !info.ready, node.members().is_isolated());
@@ -269,7 +282,8 @@ async fn one_misconfigured_peer_puts_nobody_outside() {
 #[tokio::test(start_paused = true)]
 async fn idle_cluster_opens_no_stream() {
     for size in [2, 3, 8, sized(9, 25)] {
-        let cluster = Cluster::new(100).with(size).await;
+        // Watches are renewed every few minutes.
+        let cluster = Cluster { has_watches: false, ..Cluster::new(100) }.with(size).await;
         let streams = cluster.network.total_traffic().streams;
         sleep(sized(120, 600) * SECOND).await;
         assert_eq!(cluster.network.total_traffic().streams, streams, "{size} members");

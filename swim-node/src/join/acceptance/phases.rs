@@ -171,6 +171,16 @@ impl Acceptance {
         }
     }
 
+    /// Notes that another agent uses this node's name. The probes so far say nothing about which of
+    /// the two the members list now.
+    pub(crate) fn handle_name_conflict(&mut self, now: Instant) {
+        if self.poll().is_none() {
+            let start = now.checked_sub(self.period * (WINDOW - GRACE)).unwrap_or(now);
+            (self.phase, self.since, self.probers) = (Phase::Listed, start, Probers::new(start));
+            (self.pause, self.next_poll, self.next_check) = (0, now, now);
+        }
+    }
+
     /// Notes that an agent runs at the address of a seed or a former member.
     pub(crate) fn handle_running_peer(&mut self, address: SocketAddr, now: Instant) {
         let is_new = self.answering.iter().all(|(known, _)| *known != address);
@@ -339,7 +349,8 @@ impl Acceptance {
         let accepting = self.recent_probers(now).filter(accepts).count();
         let is_outside = match rejections.len() {
             1 => accepting == 0 && facts.others <= 1 && shows_replacement(&why, facts),
-            rejecting => rejecting >= accepting,
+            // The count of probers ends there, and any number of further members may accept it.
+            rejecting => rejecting >= accepting && accepting < MAX_PROBERS,
         };
         if !is_outside && rejections.len() == 1 {
             return if is_over { self.end_poll(&poll, now) } else { Phase::Confirming(poll) };
