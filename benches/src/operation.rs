@@ -254,6 +254,9 @@ impl<N: Node> Harness<N> {
     fn probe(&mut self) -> Duration {
         let took = self.stopwatch.time(|| self.node.start_probe());
         self.answer();
+        // A member that nobody probes would begin to ask whether it is rejected.
+        let (from, ping) = self.ping(&[]);
+        self.node.receive(from, &ping);
         took
     }
 

@@ -197,6 +197,10 @@ def joins() -> Entries:
     yield Passage("| median time until all agree again |", [run.cell("median")])
     run = sim("partition --nodes 1000 --seeds 1", is_slow=True)
     yield Passage("| that time in a single run |", [run.cell("one view")])
+    run = sim("reconnection --nodes 100")
+    for row, hosts in [("one of 100", 1), ("all 100", 100)]:
+        found = [run.cell(it, cut_off=hosts) for it in ("all alive, median", "sent in a minute")]
+        yield Passage(f"| {row} |", found)
 
     table = "seconds for joins among 2,000"
     run = sim("convergence --nodes 2000 --seeds 5 --against swim-quic", is_slow=True)
