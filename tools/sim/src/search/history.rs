@@ -159,7 +159,7 @@ impl History {
             let Some(subject) =
                 candidates().find(|it| it.incarnations.contains(&listing.incarnation))
             else {
-                return (listing, candidates().last().expect("a listed member has run"));
+                return (listing, candidates().next_back().expect("a listed member has run"));
             };
             // A member that has reaped a name can learn of an older process again.
             *shown = if listing.state.is_some() { subject.started } else { Time::ZERO };

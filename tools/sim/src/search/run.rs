@@ -207,7 +207,7 @@ impl Run<'_> {
                     step.others.iter().for_each(|&other| self.force_leave(host, other, prunes));
                 }
                 Action::Work(..) | Action::ForceLeave { .. } => {
-                    self.note(host, "takes no commands")
+                    self.note(host, "takes no commands");
                 }
                 Action::Start(arrival) => {
                     if let (Arrival::Namesake, Some(&owner)) = (arrival, step.others.first()) {

@@ -45,8 +45,16 @@ pub(super) fn foreign_member(agent: Agent<'_>) -> Option<Member> {
 /// Returns true if the manual warns that the clusters can merge now.
 pub(super) fn may_merge(agent: Agent<'_>) -> bool {
     let mut running = agent.all().filter(|it| it.life.time.end + SECOND >= agent.now);
-    running
-        .any(|it| asks_all_stored_members(it) || has_missed_a_move(it) || expects_old_cluster(it))
+    let reasons = [asks_all_stored_members, has_missed_a_move, expects_old_cluster, has_moved_seed];
+    running.any(|agent| reasons.iter().any(|applies| applies(agent)))
+}
+
+/// An agent joins any agent that answers at the address of a seed.
+fn has_moved_seed(agent: Agent<'_>) -> bool {
+    agent.others().any(|it| {
+        it.life.is_in_second_cluster != agent.life.is_in_second_cluster
+            && agent.life.seeds.contains(&it.life.address)
+    })
 }
 
 /// A restarted agent does so unless it finds an older process of its cluster at once.
