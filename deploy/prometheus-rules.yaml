@@ -60,7 +60,7 @@ groups:
             `swim info` on its host says since when. Run `swim members` on another agent. If the
             others list this agent as dead, its network has failed: check its link, its firewall and
             its route to the others. If no other agent answers, the others have failed, or the
-            network between them. The agent recovers by itself when a packet arrives. If the other
+            network between them. The agent recovers by itself when a member is back. If the other
             members will not return, remove them with `swim force-leave --prune NODE`.
 
       - alert: SwimClusterSplit
