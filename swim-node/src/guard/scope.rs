@@ -46,7 +46,7 @@ struct Peer {
     is_identified: bool,
 }
 
-/// What may happen to a message of such a peer.
+/// The treatment of a message from such a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Permission {
     Whole,
