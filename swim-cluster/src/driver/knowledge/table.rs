@@ -1,4 +1,4 @@
-//! Chooses the row of the manual's table of answers, "An agent in doubt".
+//! Chooses the row of the table of answers in `docs/internals/restarts.md`.
 //!
 //! An error lasts only as long as more waiting could teach the node something.
 
