@@ -77,7 +77,7 @@ def parse(markdown: str) -> list[Step]:
         elif language == "text":
             if not prose and steps and isinstance(steps[-1], Commands):
                 steps[-1].shown = text
-        elif path := re.search(r"`([\w/]+\.\w+)`:\Z", prose):
+        elif path := re.search(r"`([\w/-]+\.\w+)`:\Z", prose):
             steps.append(File(line, text, path[1]))
         else:
             raise TutorialError(f"line {line}: the sentence before this block names no file")
@@ -86,6 +86,11 @@ def parse(markdown: str) -> list[Step]:
     if not steps:
         raise TutorialError("the page has no steps")
     return steps
+
+
+def parse_first_section(markdown: str) -> list[Step]:
+    """Returns the steps of the example with which a page begins."""
+    return parse("\n## ".join(markdown.split("\n## ")[:2]))
 
 
 def comparable(output: str) -> list[str]:

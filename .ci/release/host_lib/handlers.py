@@ -23,7 +23,7 @@ def handlers(site: Site) -> None:
     guest = site.guest
     site.need_agent()
     site.save("tasks/deployment", "/etc/swim/conf.d/ssh.toml")
-    flags = [it for it in shlex.split(block("events", "swim agent")) if "=" in it]
+    flags = [it for it in shlex.split(block("events", "user:deploy=")) if "=" in it]
     flags.append(f"user:deploy={ORDINARY} && printf 'first\\n<0>ordinary %s\\n' commands >&2")
     guest.write("/etc/swim/conf.d/events.toml", "".join(map(table, flags)))
     guest.run("systemctl reload swim")
