@@ -1,8 +1,10 @@
 //! Tests of the join through the seeds.
 
+use crate::error::NoAnswer;
 use crate::join::seed_addresses::FALLBACK_DELAY;
 use crate::join::seeds::schedule::*;
 use crate::join::seeds::*;
+use crate::transport::FailureKind;
 
 const OWN: u8 = 1;
 

@@ -1,0 +1,94 @@
+//! Passes the requests that brought no usable answer on to the joins that have sent them.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use swim_core::{MessageRef, UpdateRef};
+use swim_wire::Messages;
+
+use super::Joiner;
+use super::failure_text::explain_failure;
+use crate::env::Env;
+use crate::error::NoAnswer;
+use crate::guard::rules::all_updates;
+use crate::outbox::Outbox;
+use crate::transport::{FailureKind, StreamFailure};
+
+impl Joiner {
+    /// Handles the end of any stream that this node has opened.
+    pub(crate) fn handle_stream_end(
+        &mut self,
+        env: &mut Env,
+        outbox: &mut Outbox,
+        to: SocketAddr,
+        failure: Option<&StreamFailure>,
+    ) {
+        let was_request = self.requests.open.remove(&to);
+        let referral = self.referrals.finish(to);
+        self.return_to_seed(env, referral);
+        let Some(StreamFailure { kind, reason }) = failure else { return };
+        self.reachability.handle_no_answer(env, to);
+        let is_plain = env.transport.authenticated_names(to).is_none();
+        // An agent with QUIC has no TCP port, or answers there in TLS.
+        let may_use_quic = matches!(kind, FailureKind::NoListener | FailureKind::Rejected);
+        if may_use_quic && was_request && is_plain {
+            outbox.send_empty(to);
+        }
+        self.handle_failure(env, to, reason, *kind);
+    }
+
+    /// Handles a request that brought no usable answer.
+    pub(crate) fn handle_failure(
+        &mut self,
+        env: &mut Env,
+        to: SocketAddr,
+        why: &NoAnswer,
+        kind: FailureKind,
+    ) {
+        if kind == FailureKind::Shortage {
+            // A member that was not asked has not failed to answer.
+            self.rejoin.handle_shortage(to, env.now);
+            env.unlisted.prolong_wait(Duration::MAX, env.now);
+        }
+        if self.note_failure(to, why, kind, env.now) {
+            self.send_requests(env, None);
+        }
+    }
+
+    /// Returns whether the callers of `join` now need answers from other addresses.
+    pub(super) fn note_failure(
+        &mut self,
+        to: SocketAddr,
+        why: &NoAnswer,
+        kind: FailureKind,
+        now: Instant,
+    ) -> bool {
+        let why = &explain_failure(to, why);
+        self.requests.open.remove(&to);
+        self.has_unanswered |= kind.was_connected();
+        let is_own_cluster = self.seeds.is_asking(&to) || self.rejoin.asking().contains(&to);
+        if is_own_cluster && self.seeds.may_be_rejection(kind, why) {
+            self.acceptance.handle_running_peer(to, now);
+        }
+        self.seeds.handle_failure(to, why, kind, now);
+        self.calls.handle_failure(&self.seeds.own_address, to, why, kind, now)
+    }
+
+    /// Returns whether a packet is this node's own join request, which a load balancer or NAT has
+    /// sent back. An answer would complete the join although no other node is there.
+    pub(crate) fn note_own_request(&mut self, env: &Env, messages: &Messages<'_>) -> bool {
+        let own = env.protocol.local_record();
+        let own_name = own.id.as_str();
+        let is_request = |message: MessageRef<'_>| match message {
+            MessageRef::SyncRequest { from } => from == own_name,
+            _ => false,
+        };
+        let is_own =
+            |update: UpdateRef<'_>| update.id == own_name && update.address == Some(own.address);
+        let is_returned = messages.iter().any(is_request) && all_updates(messages).any(is_own);
+        if is_returned {
+            self.seeds.handle_own_request();
+        }
+        is_returned
+    }
+}
