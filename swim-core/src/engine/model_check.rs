@@ -151,7 +151,7 @@ impl<P: Profile> Engine<P> {
             (member, report.is_confirmed).hash(to);
         }
         for (member, alive) in &self.detection.suspicions.confirmed_alive {
-            (member, alive.incarnation).hash(to);
+            (member, alive.incarnation, alive.refutation_due.since(now)).hash(to);
         }
     }
 

@@ -14,6 +14,24 @@ impl GossipProtocol {
         self.engine.record_sleep(lasted);
     }
 
+    /// Returns true if no listed member has answered since this node's absence began.
+    #[doc(hidden)]
+    pub fn is_absent(&self) -> bool {
+        self.engine.is_absent()
+    }
+
+    /// Sets whether most members list this node as dead, although it reaches them. Its port is
+    /// closed then, or they reject it.
+    #[doc(hidden)]
+    pub fn set_excluded(&mut self, is_excluded: bool) -> Vec<GossipAction> {
+        self.drive(|engine, _, out| {
+            engine.set_excluded(is_excluded);
+            if is_excluded {
+                engine.drop_own_removals(out);
+            }
+        })
+    }
+
     /// Returns the suspects that have not answered since this node's return from an absence.
     #[doc(hidden)]
     pub fn unconfirmed_suspects(&self) -> impl Iterator<Item = &MemberRecord> {

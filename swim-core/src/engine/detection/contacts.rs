@@ -14,6 +14,8 @@ const SENDERS: usize = 16;
 const USEFUL_RELAYS: usize = 2;
 /// Number of probe intervals for which a relay stays useful.
 const RELAY_INTERVALS: u32 = 60;
+/// Number of periods after a relay's ack in which this node depends on that relay.
+const NEED_PERIODS: u32 = 2;
 /// Number of acks that a bridge passes on within a probe interval. Packet loss causes far fewer.
 const BRIDGE_ACKS: usize = 4;
 /// Number of probe intervals after a silent relay in which many members may be gone.
@@ -64,6 +66,12 @@ impl Contacts {
         let relays = self.useful_relays.into_iter().flatten();
         let is_recent = move |&(_, at): &_| now.since(at) < interval * RELAY_INTERVALS;
         relays.filter(is_recent).map(|(relay, _)| relay)
+    }
+
+    /// Returns true if a relay has just reached a member that this node did not.
+    pub(crate) fn needs_relay(&self, now: Time, period: Duration) -> bool {
+        let mut relays = self.useful_relays.iter().flatten();
+        relays.any(|&(_, at)| now.since(at) < period * NEED_PERIODS)
     }
 
     /// Returns the members that are better relays than random ones, the best first.

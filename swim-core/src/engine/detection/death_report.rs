@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::Suspector;
 use super::accusers::Confirmations;
 use super::probe_state::Probe;
-use crate::engine::message::{Accusers, Dest, MemberIdx, Rumor};
+use crate::engine::message::{Dest, MemberIdx, Rumor};
 use crate::engine::output::{Cause, Output, Profile, Reason};
 use crate::engine::timers::{Timer, TimerKey};
 use crate::member::{Incarnation, MemberState};
@@ -159,16 +159,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             self.gossiper().dequeue(member);
         }
         if self.cx.take_correction() {
-            let (state, accusers) = (MemberState::Suspect, Accusers::default());
-            let own = self.gossiper().rumor(member, 0);
-            let rumor = Rumor {
-                state,
-                incarnation: report.incarnation,
-                accusers,
-                with_profile: false,
-                ..own
-            };
-            self.gossiper().send_rumor(rumor, Dest::Member(member));
+            self.send_suspicion(member, report.incarnation);
         }
     }
 

@@ -30,8 +30,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     pub(crate) fn ping_timeout(&mut self, member: MemberIdx) -> Duration {
         let cap = self.cx.config.probe_timeout;
         let mut timeout = cap;
-        let is_behind = self.detection.probes.late_acks.are_all_late() && self.is_routine(member);
-        if self.cx.config.mechanisms.learned_timeout && !is_behind {
+        if self.cx.config.mechanisms.learned_timeout {
             if let Some(learned) = self.cx.table.rtt(member).timeout(cap) {
                 timeout = learned;
             } else if let Some(typical) = self.detection.probes.typical.timeout(cap / 2) {

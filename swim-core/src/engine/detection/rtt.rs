@@ -68,26 +68,17 @@ impl Rtt {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LateAcks {
     members: BTreeMap<MemberIdx, Time>,
-    /// Whether the last two acks of any members were late.
-    latest: [bool; 2],
 }
 
 impl LateAcks {
     /// Records the ack of a ping that was `sent` then. Returns true if it measures the link.
     #[inline]
     pub(crate) fn record(&mut self, now: Time, member: MemberIdx, sent: Time, rtt: Rtt) -> bool {
-        self.latest = [rtt.is_late(now.since(sent)), self.latest[0]];
-        if self.latest[0] {
+        if rtt.is_late(now.since(sent)) {
             return *self.members.entry(member).or_insert(now) <= sent;
         }
         self.members.remove(&member);
         true
-    }
-
-    /// Returns true if the latest acks have probably waited in this node's own queue.
-    #[inline]
-    pub(crate) fn are_all_late(&self) -> bool {
-        self.latest == [true; 2]
     }
 
     /// The state as a model checker compares it, with ages in place of times.

@@ -117,11 +117,6 @@ impl BroadcastQueue {
 impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     /// Queues the update of `member`, in place of an older one.
     pub(crate) fn enqueue(&mut self, now: Time, member: MemberIdx, age: Option<u8>, urgent: bool) {
-        if self.cx.table.followed_schedule().is_some()
-            && self.cx.table.state(member) == Some(MemberState::Dead)
-        {
-            self.dissemination.latest_death = Some(member);
-        }
         self.enqueue_sent(now, member, age, urgent, 0);
     }
 

@@ -14,22 +14,6 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.send_rumor(self.rumor(member, 0), to);
     }
 
-    /// Adds the latest death of the last period to the ping of `target`, unless that ping
-    /// `has_updates` from the queue. Returns true if it did.
-    ///
-    /// Gossip to random members misses one now and then. The pings of a round of the probe schedule
-    /// reach all of them.
-    #[inline]
-    pub(crate) fn repeat_latest_death(&mut self, target: MemberIdx, has_updates: bool) -> bool {
-        let Some(member) = self.dissemination.latest_death.take() else { return false };
-        let has_room = !has_updates && self.cx.config.fanout > 1;
-        if !has_room || self.cx.table.state(member) != Some(MemberState::Dead) {
-            return false;
-        }
-        self.send_rumor(Rumor { age: None, ..self.rumor(member, 0) }, Dest::Member(target));
-        true
-    }
-
     /// Sends as many of the gossiped suspicions as fit into `room`, from a random one on.
     pub(crate) fn repeat_suspicions(&mut self, target: MemberIdx, mut room: Room) {
         let suspects = self.suspicions.suspects.keys();

@@ -73,7 +73,10 @@ impl<P: Profile> Engine<P> {
         let (mut bytes_left, mut repeats, mut last_by_datagram) = (0, 0, false);
         for &target in targets.iter() {
             let by_datagram = !self.detection.stream_fallback.only_streams_reach(&self.cx, target);
-            for _ in 0..datagrams {
+            if datagrams > 1 {
+                let room = self.room_beside(0, true);
+                bytes_left = self.gossiper(out).send_datagrams(target, datagrams, room);
+            } else {
                 let is_repeated = repeats > 0;
                 if is_repeated {
                     repeats -= 1;

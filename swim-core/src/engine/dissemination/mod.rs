@@ -1,8 +1,7 @@
 //! Dissemination: how updates about members spread.
 //!
 //! Receiving a queued update again counts as half a transmission, because it is already widespread
-//! (Demers et al. 1987). A node that follows the probe schedule repeats a death with its next ping,
-//! because those pings reach everybody.
+//! (Demers et al. 1987).
 //!
 //! A member that misses a suspicion starts the tolerated pause late, and no view hash shows that.
 //! So a suspicion gets all of its transmissions, and then goes with the ping of each period.
@@ -20,7 +19,7 @@ use super::context::Context;
 use super::detection::stream_fallback::StreamFallback;
 use super::detection::suspicion::Suspicions;
 use super::membership::Membership;
-use super::message::{MemberIdx, Rumor};
+use super::message::Rumor;
 use super::output::Profile;
 
 /// The state of gossip about members at one node.
@@ -30,8 +29,6 @@ pub(crate) struct Dissemination {
     pub(crate) burst: Burst,
     /// The updates of the message that is being filled. A buffer, so that messages do not allocate.
     pub(crate) rumors: Vec<Rumor>,
-    /// The latest death that was queued in this period, if this node follows the probe schedule.
-    latest_death: Option<MemberIdx>,
 }
 
 /// The handler that queues and sends updates about members. It changes no member's state.

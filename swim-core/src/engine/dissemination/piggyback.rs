@@ -133,12 +133,34 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         if let Some(rumor) = first {
             self.put(&rumor, &mut room);
         }
-        let retransmit_limit = self.cx.retransmit_weight();
         if first.is_none()
-            && let Some(filled) = self.fill_with_whole_queue(max, room, retransmit_limit)
+            && let Some(filled) = self.fill_with_whole_queue(max, room, self.cx.retransmit_weight())
         {
             return filled;
         }
+        let filled = self.take_next(first, max, room);
+        self.requeue_taken();
+        filled
+    }
+
+    /// Sends `count` datagrams to one member. Returns the bytes that the last one leaves free.
+    ///
+    /// No update is in two of them. Refutations stay at the front of the queue, and would spend all
+    /// their transmissions on a few members.
+    pub(crate) fn send_datagrams(&mut self, to: MemberIdx, count: usize, room: Room) -> usize {
+        let mut bytes_left = room.bytes;
+        for _ in 0..count {
+            self.dissemination.rumors.clear();
+            bytes_left = self.take_next(None, usize::MAX, room).bytes_left;
+            self.send_rumors(Dest::Member(to));
+        }
+        self.requeue_taken();
+        bytes_left
+    }
+
+    /// Moves the next updates from the queue into the buffer, which may have the update `first`.
+    fn take_next(&mut self, first: Option<Rumor>, max: usize, mut room: Room) -> Filled {
+        let retransmit_limit = self.cx.retransmit_weight();
         let mut misfits = 0;
         while self.dissemination.rumors.len() < max && misfits < MISFITS {
             let Some((mut priority, entry)) = self.dissemination.queue.heap.pop() else { break };
@@ -163,10 +185,14 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
                 self.dissemination.queue.taken.push((priority, entry));
             }
         }
+        Filled { updates: self.dissemination.rumors.len(), bytes_left: room.bytes, repeats: 0 }
+    }
+
+    /// Puts the updates that are to be sent again back into the queue.
+    fn requeue_taken(&mut self) {
         while let Some((priority, entry)) = self.dissemination.queue.taken.pop() {
             self.requeue(priority, entry);
         }
-        Filled { updates: self.dissemination.rumors.len(), bytes_left: room.bytes, repeats: 0 }
     }
 
     /// Adds all queued updates to the buffer and counts them as sent. That is four times as fast as

@@ -63,6 +63,13 @@ impl Unconfirmed {
         }
     }
 
+    /// Takes a confirmation back.
+    pub(crate) fn insert(&mut self, member: MemberIdx) {
+        if let Self::These(members) = self {
+            members.insert(member);
+        }
+    }
+
     /// Returns the members, but none during the absence.
     fn after_return(&self) -> impl Iterator<Item = MemberIdx> {
         let members = if let Self::These(members) = self { Some(members) } else { None };
@@ -209,10 +216,8 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let absence = &mut self.membership.absence;
-        let (Seq::Probe(seq) | Seq::TryStream(seq)) = Seq::read(Seq::inquired(seq).unwrap_or(seq))
-        else {
-            return;
-        };
+        // In the check of a crash, a relay acks for any packet of the member, which may have waited.
+        let Seq::Probe(seq) = Seq::read(Seq::inquired(seq).unwrap_or(seq)) else { return };
         let is_fresh = absence.last_stale_seq < seq && seq <= self.detection.probes.last_seq;
         if !is_fresh || !self.cx.table.is_live(member) {
             return;
@@ -284,6 +289,11 @@ impl<P: Profile> Engine<P> {
             let member = members.swap_remove(self.cx.rng.below(members.len()));
             self.probe(now, member, out);
         }
+    }
+
+    /// Returns true if no listed member has answered since this node's absence began.
+    pub(crate) fn is_absent(&self) -> bool {
+        self.membership.absence.phase == Phase::Absent
     }
 
     /// Returns true if the confirmed members are all that this node can find.

@@ -147,6 +147,16 @@ impl<P: Profile> Engine<P> {
         }
     }
 
+    /// Reaps the members that this node has removed, because its cluster has ignored that. The
+    /// removals would otherwise spread when the cluster accepts this node again.
+    pub(crate) fn drop_own_removals<O: Output<P>>(&mut self, out: &mut O) {
+        let removed = self.membership.forced_leaves.removed.iter();
+        let own = removed.filter(|(_, (_, by))| *by == Some(self.cx.table.me));
+        for member in Vec::from_iter(own.map(|(member, _)| *member)) {
+            self.reap(member, out);
+        }
+    }
+
     /// Sends some forced leaves along with a comparison of views. The comparison covers live
     /// members only, so it does not find a forced leave that gossip missed.
     pub(crate) fn send_forced_leaves<O: Output<P>>(&mut self, to: Dest<P::Address>, out: &mut O) {

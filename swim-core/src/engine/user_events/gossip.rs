@@ -4,7 +4,7 @@
 
 use super::UserEvents;
 use crate::engine::Engine;
-use crate::engine::dissemination::broadcast_queue::{Priority, RECEIVED, SENT};
+use crate::engine::dissemination::broadcast_queue::{MOST_SENT, Priority, RECEIVED, SENT};
 use crate::engine::dissemination::gossip_round::GATHER;
 use crate::engine::dissemination::piggyback::MISFITS;
 use crate::engine::membership::sample::Sample;
@@ -229,10 +229,23 @@ impl<P: Profile> Engine<P> {
     /// Returns the retransmit limit of events. Below ten members, that of updates often misses one
     /// while others fail, and the repair is too late for a query. So the limit is doubled while few
     /// events wait. Among many, the next event reveals the gap.
+    ///
+    /// Most members drop the events of an excluded node. It cannot know which ones do not, so it
+    /// sends to all. The limit covers two passes of the walk, because some rounds have other targets.
     fn event_retransmit_weight(&self) -> u32 {
         let (weight, others) = (self.cx.retransmit_weight(), self.cx.table.others());
+        if self.user_events.queue.len() > FEW {
+            return weight;
+        }
         let can_miss = others > self.cx.config.fanout && self.cx.table.n() < 10;
-        if can_miss && self.user_events.queue.len() <= FEW { 2 * weight } else { weight }
+        let weight = if can_miss { 2 * weight } else { weight };
+        let to_all = (2 * SENT).saturating_mul(others as u32).min(MOST_SENT);
+        if self.user_events.is_excluded { weight.max(to_all) } else { weight }
+    }
+
+    /// Sets whether most members list this node as dead, although it reaches them.
+    pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
+        self.user_events.is_excluded = is_excluded;
     }
 
     /// Gossips an event that was just archived, unless this is a single-node cluster.

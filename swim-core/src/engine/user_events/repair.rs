@@ -9,10 +9,12 @@
 
 use super::{History, MAX_ANSWER, UserEvents};
 use crate::engine::Engine;
+use crate::engine::membership::incarnation::has_restarted;
 use crate::engine::message::{Dest, MemberIdx, NoticeMessage, Source};
 use crate::engine::output::{Output, Profile};
 use crate::event_envelope::{Body, Notice, Recent, Stamp};
 use crate::hash::mix;
+use crate::member::{Incarnation, MemberState};
 use crate::time::{Time, micros};
 
 /// Maximum number of events to compare. Older gaps were revealed by later events.
@@ -23,6 +25,8 @@ const OPEN_END: u64 = u64::MAX;
 pub(super) const ON_THE_WAY: u32 = 5;
 /// Number of probe intervals for which an event is offered to members that only streams reach.
 const OFFERED: u32 = 10;
+/// Number of probe intervals after its own refutation in which a node compares events.
+const AFTER_REFUTATION: u32 = 10;
 
 impl<B: Body> UserEvents<B> {
     /// Returns the range of Lamport times to compare: events that arrived until `settled`. The
@@ -134,19 +138,69 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Compares events with the bridge. A node with a path to only a few members meets them too
-    /// rarely by chance. Under packet loss each node has a bridge, so this sends only a hash.
-    pub(crate) fn compare_with_bridge<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        let Some(bridge) = self.bridge(now) else { return };
+    /// Compares events in each period while gossip may miss this node.
+    ///
+    /// A node with a path to only a few members meets them too rarely by chance, so it asks its
+    /// bridge. A node that has lately refuted asks the `target` of its probe, in case the
+    /// [comparisons of its accusers](Self::compare_after_refutation) were lost.
+    #[inline]
+    pub(crate) fn look_for_missed_events<O: Output<P>>(
+        &mut self,
+        now: Time,
+        target: MemberIdx,
+        out: &mut O,
+    ) {
+        let (interval, refuted) = (self.cx.config.probe_interval, self.membership.last_refutation);
+        if self.detection.contacts.needs_relay(now, self.probe_interval())
+            && let Some(bridge) = self.bridge(now)
+        {
+            self.compare_latest_events(now, bridge, out);
+        } else if refuted != Time::ZERO && now.since(refuted) < interval * AFTER_REFUTATION {
+            self.compare_latest_events(now, target, out);
+        }
+    }
+
+    /// Returns the sender of a message and its incarnation, if it may have missed events and has to
+    /// refute an accusation.
+    #[inline]
+    pub(crate) fn accused_sender(
+        &self,
+        source: &Source<P::Address>,
+    ) -> Option<(MemberIdx, Incarnation)> {
+        let member = source.member.filter(|_| self.user_events.clock > 0)?;
+        let record = self.cx.table.get(member)?;
+        let is_accused = matches!(record.state(), MemberState::Suspect | MemberState::Dead)
+            || self.detection.suspicions.is_confirmed_alive(member, record.incarnation);
+        is_accused.then_some((member, record.incarnation))
+    }
+
+    /// Compares events with a member if it has just refuted the `accused` incarnation. Its clock may
+    /// be behind, and a new member would take its next event for one from before its join.
+    pub(crate) fn compare_after_refutation<O: Output<P>>(
+        &mut self,
+        now: Time,
+        member: MemberIdx,
+        accused: Incarnation,
+        out: &mut O,
+    ) {
+        let has_refuted = self
+            .incarnation_of(member)
+            .is_some_and(|it| it > accused && !has_restarted(accused, it));
+        if has_refuted && self.cx.table.is_live(member) && self.cx.checks_verdicts() {
+            self.compare_recent_events(now, Dest::Member(member), out);
+        }
+    }
+
+    fn compare_latest_events<O: Output<P>>(&mut self, now: Time, member: MemberIdx, out: &mut O) {
         let (events, settled) = (&self.user_events, self.settled_time(now));
         let oldest = events.archive.whole_above();
         let (above, mut upto) = events.window(settled).unwrap_or((oldest, oldest));
         if events.archive.is_quiet_since(settled) {
-            // The bridge may have later events.
+            // The member may have later events.
             upto = OPEN_END;
         }
         if above < upto && events.history != History::AwaitsClock {
-            self.send_summary(Dest::Member(bridge), above, upto, out);
+            self.send_summary(Dest::Member(member), above, upto, out);
         }
     }
 

@@ -1,8 +1,8 @@
 //! Partial outages and mass failures: a node prefers relays that work.
 
-use swim_core::{EventKind, GossipMessage, MemberState, Options, UserQuery};
+use swim_core::{EventKind, GossipMessage, MemberState, MemberUpdate, Options, UserQuery};
 
-use crate::support::lone::Lone;
+use crate::support::lone::{Lone, alive, claim};
 use crate::support::{Cluster, id};
 
 /// Returns a node that has reached member 1 only through one relay, and that relay.
@@ -73,4 +73,20 @@ fn dead_relays_do_not_worsen_local_health() {
     lone.run(20.0);
     assert_eq!(lone.protocol.local_health(), 0);
     assert!((5..=40).all(|member| lone.state(member) == Some(MemberState::Dead)));
+}
+
+#[test]
+fn only_a_bridge_answers_an_outdated_suspicion() {
+    for (requests, answers) in [(1, 0), (4, 1)] {
+        let mut lone = Lone::settled(30, Options::lan());
+        lone.gossip(1, vec![MemberUpdate { incarnation: 9, ..alive(5) }]);
+        lone.run(5.0);
+        for seq in 0..requests {
+            lone.receive(2, GossipMessage::PingReq { seq, from: id(2), target: id(3) });
+        }
+        lone.run(0.1);
+        lone.clear_log();
+        lone.gossip(2, vec![claim(5, MemberState::Suspect)]);
+        assert_eq!(lone.gossip_about(5, MemberState::Alive).len(), answers, "{requests} requests");
+    }
 }

@@ -199,3 +199,18 @@ fn ack_of_an_old_ping_ends_no_suspicion() {
     lone.receive(5, GossipMessage::Ack { seq, from: id(5) });
     assert_eq!(lone.state(5), Some(MemberState::Suspect));
 }
+
+#[test]
+fn ignored_suspicion_goes_to_its_subject() {
+    let mut lone = following(150, 5);
+    lone.answers([5], 1);
+    lone.run(2.0);
+    assert_eq!(lone.state(5), Some(MemberState::Alive), "it has answered, but not refuted");
+    lone.clear_log();
+    for _ in 0..3 {
+        lone.gossip(1, vec![claim(5, MemberState::Suspect)]);
+    }
+    let receivers = lone.gossip_about(5, MemberState::Suspect).into_iter().map(|(_, to)| to);
+    assert_eq!(Vec::from_iter(receivers), [5]);
+    assert_eq!(lone.state(5), Some(MemberState::Alive));
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use swim_core::{Builder, GossipMessage, MemberState, Options};
+use swim_core::{Builder, GossipMessage, Options};
 
 use crate::support::lone::Lone;
 
@@ -36,20 +36,4 @@ fn only_small_clusters_with_handshakes_are_scheduled() {
         plain == targets(&mut scheduled(others, 1, |it| it.prefer_neighbours(true)), 20.0)
     };
     assert_eq!([12, 13].map(is_scheduled), [true, false]);
-}
-
-#[test]
-fn next_ping_repeats_a_death_once() {
-    let mut options = Options::lan();
-    // Gossip ends with its first round.
-    options.gossip.retransmit_mult = 1;
-    let mut lone = Lone::settled_by(8, options, |builder| builder.unix_time(NOW));
-    lone.silence(5);
-    lone.nacks([1, 2, 3, 4, 6, 7, 8]);
-    lone.run_until(|lone| lone.state(5) == Some(MemberState::Dead));
-    lone.run_until(|lone| lone.protocol.queue_len() == 0);
-    // Reconnects go to the dead member itself.
-    let next = targets(&mut lone, 3.0).into_iter().find(|&to| to != 5).unwrap();
-    let recipients = lone.gossip_about(5, MemberState::Dead).into_iter().map(|(_, to)| to);
-    assert_eq!(recipients.filter(|&to| to != 5).collect::<Vec<_>>(), [next]);
 }

@@ -198,6 +198,18 @@ fn long_queue_fills_several_datagrams_per_round() {
     assert!(usual > 10 && much > 3 * usual, "{usual} of 60, {much} of 400");
 }
 
+#[test]
+fn round_sends_a_member_no_refutation_twice() {
+    let mut lone = Lone::knowing(3, gossiping_all());
+    lone.gossip(1, (10..410).map(alive).collect());
+    lone.gossip(1, vec![claim(0, MemberState::Suspect)]);
+    lone.clear_log();
+    lone.run(0.1);
+    let receivers = lone.gossip_about(0, MemberState::Alive);
+    let distinct = BTreeSet::from_iter(&receivers);
+    assert!(receivers.len() >= 3 && distinct.len() == receivers.len(), "{receivers:?}");
+}
+
 fn delta(nodes: impl Iterator<Item = usize>) -> GossipMessage {
     let updates = nodes.map(|node| claim(node, MemberState::Dead)).collect();
     GossipMessage::Delta { updates, wanted: vec![] }
