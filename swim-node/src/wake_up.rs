@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 use swim_core::Time;
 
 use crate::env::Env;
+use crate::join::acceptance::Acceptance;
 
 /// Delays of at least this length are logged and shown as a standstill. Other members begin to
 /// suspect a node that does not answer for a second.
@@ -48,7 +49,7 @@ impl WakeUp {
 
     /// Notices that the host has slept. On Linux and macOS, only the system clock shows
     /// that. A clock that is set forward looks the same, and costs one comparison of views.
-    pub(crate) fn detect_sleep(&mut self, env: &mut Env) {
+    pub(crate) fn detect_sleep(&mut self, env: &mut Env, acceptance: &mut Acceptance) {
         let time = env.clock.system_time();
         let Some((before, time_before)) = self.clocks.replace((env.now, time)) else { return };
         let passed = time.duration_since(time_before).unwrap_or_default();
@@ -56,6 +57,7 @@ impl WakeUp {
         if lasted >= MIN_STANDSTILL {
             env.protocol.record_sleep(lasted);
             env.unlisted.sleep = Some((env.now, lasted));
+            acceptance.handle_absence(env.now);
         }
     }
 

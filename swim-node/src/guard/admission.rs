@@ -361,7 +361,7 @@ impl Admission {
 
     /// Reaps members that died or left, if the table has no free place for each new member in a
     /// packet.
-    pub(super) fn make_room(&self, env: &mut Env, messages: &Messages<'_>) {
+    pub(super) fn make_room(&self, env: &mut Env, messages: &mut Messages<'_>) {
         // The packet may also revive a member that is reaped here, which then needs a place too.
         loop {
             let free = self.max_members.saturating_sub(env.protocol.held_count());
@@ -377,7 +377,10 @@ impl Admission {
             if new.len() <= free || env.protocol.reapable_count() == 0 {
                 return;
             }
-            env.actions.extend(env.protocol.reap_oldest(new.len() - free));
+            let missing = new.len() - free;
+            // A tombstone that is reaped here could no longer override these updates.
+            messages.retain_updates(|update| !is_overridden(env, update));
+            env.actions.extend(env.protocol.reap_oldest(missing));
         }
     }
 
@@ -412,6 +415,13 @@ impl Admission {
         self.rejected_differences.visit_tables(visit);
         self.vetoes.visit_tables(visit);
     }
+}
+
+/// Returns true if an update calls a member live that has died or left since.
+fn is_overridden(env: &Env, update: &UpdateRef<'_>) -> bool {
+    let record = env.protocol.held_record(update.id);
+    update.state.is_live()
+        && record.is_some_and(|it| !it.state.is_live() && it.incarnation >= update.incarnation)
 }
 
 /// Returns the sender of the first request for all members in a packet.

@@ -19,6 +19,7 @@ use crate::guard::challenge::address::{HoldResult, PendingUpdate, Reporter, Vali
 use crate::guard::challenge::{Challenges, cookie};
 use crate::guard::packet::{Packet, Via};
 use crate::guard::rate_limit::{Bucket, Rate};
+use crate::guard::scope::is_known;
 use crate::guard::unreached_members::UnreachedMembers;
 use crate::join::own_address::is_host_address;
 use crate::outbox::Outbox;
@@ -70,6 +71,7 @@ impl NewAddresses {
         let by_stream =
             matches!(packet.via, Via::Request | Via::IdentifiedSender { is_live: false });
         let is_answer = matches!(packet.via, Via::Answer { .. });
+        let is_fresh = is_answer && !packet.has_met_outage;
         let is_member = !by_stream && env.is_validated(&from);
         let reporter = if is_member { Reporter::Member } else { Reporter::Unvalidated };
         let is_member_stream = by_stream && env.is_member_stream(from);
@@ -99,7 +101,12 @@ impl NewAddresses {
         };
         let mut from_unknown = Vec::new();
         messages.retain_updates(|update| {
-            let must_answer = may_have_ended(env, update, is_answer);
+            let is_own = update.address.is_some_and(|at| is_about_sender(env, update.id, at));
+            // A stream that has waited would confirm its sender, which may have ended since.
+            if is_own && env.time < env.stale_until && is_known(env, update) {
+                return false;
+            }
+            let must_answer = may_have_ended(env, update, is_fresh, is_own);
             if is_answer && !must_answer {
                 return true;
             }
@@ -112,8 +119,7 @@ impl NewAddresses {
             let is_stored_suspect = is_member
                 && update.state == MemberState::Suspect
                 && env.unlisted.unseen_address(update.id) == Some(address);
-            let is_accepted =
-                is_member_stream || is_stored_suspect || is_about_sender(env, update.id, address);
+            let is_accepted = is_member_stream || is_stored_suspect || is_own;
             // If the transport has another peer at this address, a ping decides. The member may
             // just have taken the address over.
             if is_accepted && !must_answer && location != Location::Contradicted {
@@ -228,11 +234,14 @@ impl NewAddresses {
 }
 
 /// Returns true if an update would make a process live that may have ended. Either its sender has
-/// missed a leave that this node saw, or the packet has waited during this node's standstill. The
-/// answer on a stream of this node has not waited.
-fn may_have_ended(env: &Env, update: &UpdateRef<'_>, is_answer: bool) -> bool {
-    let is_stale = env.time < env.stale_until && !is_answer;
-    let is_doubtful = is_stale || env.unlisted.has_left(update.id, update.incarnation);
+/// missed an end that this node saw, or the packet has waited during this node's standstill. The
+/// answer on a stream that this node has opened since `is_fresh`. An update that `is_own` comes from
+/// the member's host, which disproves its silence.
+fn may_have_ended(env: &Env, update: &UpdateRef<'_>, is_fresh: bool, is_own: bool) -> bool {
+    let is_stale = env.time < env.stale_until && !is_fresh;
+    let is_doubtful = is_stale
+        || env.unlisted.has_left(update.id, update.incarnation)
+        || !is_own && env.unlisted.has_just_died(update.id, update.incarnation);
     is_doubtful
         && update.state.is_live()
         && env

@@ -58,6 +58,8 @@ pub(crate) struct Packet {
     pub(crate) rejected_view: Option<RejectedView>,
     /// The agent that has answered at `source`, if the messages have waited for that.
     pub(crate) identified_sender: Option<MemberId>,
+    /// Whether the packet is an answer on a stream that was open during an outage.
+    pub(crate) has_met_outage: bool,
     /// Whether this node has agreed to leave the stream of the packet open.
     pub(crate) is_watch: bool,
     /// The member that has opened the stream of the packet, whatever `source` is.
@@ -80,6 +82,7 @@ impl Packet {
             has_first_members: false,
             rejected_view: None,
             identified_sender: None,
+            has_met_outage: false,
             is_watch: false,
             proved_sender: None,
             link_from: None,

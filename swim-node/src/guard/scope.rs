@@ -364,7 +364,7 @@ fn asks_for_own_record(env: &Env, update: &UpdateRef<'_>) -> bool {
 }
 
 /// Returns true if a gossiped update would change nothing, so that its sender does not matter.
-fn is_known(env: &Env, update: &UpdateRef<'_>) -> bool {
+pub(super) fn is_known(env: &Env, update: &UpdateRef<'_>) -> bool {
     update.state == MemberState::Alive
         && env.protocol.record(update.id).is_some_and(|member| {
             member.state.is_live()

@@ -8,6 +8,10 @@ use crate::error::NoAnswer;
 /// Reason for an address whose first request has found no stream.
 pub(super) const NOT_ASKED: &str = "not asked so far, because too many streams are open";
 
+/// Reason for an agent that has answered a request without its members.
+pub(super) const PUT_OFF: &str =
+    "it runs, but is still checking this agent, or its own members after an outage";
+
 /// Explains the failure at a link-local address without its interface, an invalid argument. A node
 /// that is bound to a link-local address needs no interface.
 pub(super) fn explain_failure(to: SocketAddr, why: &NoAnswer) -> NoAnswer {

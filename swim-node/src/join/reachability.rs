@@ -10,7 +10,9 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use swim_core::{GossipProtocol, Kind, MessageRef, Reachability, Seq, UnreachedReason};
+use swim_core::{
+    GossipProtocol, Kind, MemberState, MessageRef, Reachability, Seq, UnreachedReason,
+};
 
 use crate::diagnostics::unreached::Unreached;
 use crate::env::Env;
@@ -300,7 +302,12 @@ impl ReachabilityQuestion {
                 if self.port.needs_question()
                     && (self.is_settled || answer != Reachability::Reached) =>
             {
-                let next = self.port.blocked_member().or_else(|| other_member(env, from));
+                // A question to a silent member would hold up those to all others.
+                let is_alive = |address: &SocketAddr| {
+                    env.protocol.record_at(address).is_some_and(|it| it.state == MemberState::Alive)
+                };
+                let blocked = self.port.blocked_member().filter(is_alive);
+                let next = blocked.or_else(|| other_member(env, from));
                 self.handle_failure(next, now);
                 if self.port.record_ping(env, from) {
                     self.handle_open_port();

@@ -58,6 +58,7 @@ pub(crate) struct Unlisted {
     /// The last records of the failed members, which snapshots share.
     pub(crate) failed: FailedList,
     failed_retention: Duration,
+    tombstone_retention: Duration,
     /// A missing member is listed for as long as a dead one, whose tombstone may last longer.
     missing_retention: Duration,
     /// Since when this node is ready. Before that, the absence of others means nothing.
@@ -93,6 +94,7 @@ impl Unlisted {
             table: Table::default(),
             failed: FailedList::default(),
             failed_retention,
+            tombstone_retention,
             missing_retention: failed_retention.max(tombstone_retention),
             joined: None,
             is_confirmed: false,
@@ -321,6 +323,16 @@ impl Unlisted {
     pub(crate) fn has_left(&self, name: &str, incarnation: Incarnation) -> bool {
         let entry = self.table.get(name).filter(|it| it.absence == Absence::Left);
         entry.and_then(|it| it.incarnation).is_some_and(|left| !has_restarted(left, incarnation))
+    }
+
+    /// Returns true if a tombstone would override this incarnation, had a full table not reaped it.
+    pub(crate) fn has_just_died(&self, name: &str, incarnation: Incarnation) -> bool {
+        self.table.get(name).is_some_and(|it| {
+            matches!(it.absence, Absence::Failed | Absence::Expired)
+                && it.incarnation >= Some(incarnation)
+                && it.since > self.started
+                && self.clock.now() - it.since < self.tombstone_retention
+        })
     }
 
     /// Returns true if a former member without an entry has left or expired. This node has then

@@ -126,9 +126,7 @@ impl Cluster {
     /// Asserts that these agents are outside within `limit`, and stay so. The others stay ready.
     async fn assert_outside(&self, group: &[u8], reason: UnreachedReason, limit: Duration) {
         sleep(limit).await;
-        // A later change of its own record starts the dispute about a name again.
-        let time = if reason == UnreachedReason::NameConflict { 60 } else { sized(60, 400) };
-        for seconds in 0..time {
+        for seconds in 0..sized(60, 400) {
             for (number, (node, _)) in &self.nodes {
                 let (info, is_outside) = (self.info(*number).await, group.contains(number));
                 let found = (info.outside, !info.ready, node.members().is_isolated());

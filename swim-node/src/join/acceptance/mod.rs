@@ -85,6 +85,21 @@ impl Joiner {
         }
     }
 
+    /// Handles the probe of the member `name`, which lists this node. A rejected join may succeed
+    /// now, so it does not wait for its next attempt.
+    #[inline]
+    pub(crate) fn handle_probe(&mut self, env: &mut Env, name: &str) {
+        self.reachability.handle_ping(env, name);
+        if self.is_in_first_join()
+            && self.rejection(env).is_some()
+            && !self.acceptance.has_prober(name, env.now)
+        {
+            self.reachability.hasten(env.now);
+            self.send_requests(env, None);
+        }
+        self.acceptance.handle_probe(name, env.now);
+    }
+
     /// Returns true while this node is not ready anyway, and its join finds out why.
     fn is_in_first_join(&self) -> bool {
         !self.seeds.has_joined() || self.reachability.is_pending()

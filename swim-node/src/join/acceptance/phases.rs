@@ -138,8 +138,14 @@ impl Acceptance {
     }
 
     #[inline]
-    pub(crate) fn handle_probe(&mut self, name: &str, now: Instant) {
+    pub(super) fn handle_probe(&mut self, name: &str, now: Instant) {
         self.probers.record(NameHash::of(name), now);
+    }
+
+    /// Returns true if this member has lately probed this node.
+    pub(super) fn has_prober(&self, name: &str, now: Instant) -> bool {
+        let start = now.checked_sub(self.period * WINDOW).unwrap_or(self.since);
+        self.probers.after(start).any(|it| it == NameHash::of(name))
     }
 
     /// Notes that another member has joined or restarted.
@@ -236,11 +242,12 @@ impl Acceptance {
                 if is_rejected {
                     self.widen(&mut poll, MAX_PEERS, facts, find, now);
                 }
-                self.continue_poll(poll, facts, find, now)
+                self.continue_poll(poll, false, facts, find, now)
             }
-            Phase::Confirming(poll) | Phase::Disputed(poll, _) | Phase::Outside(poll, _) => {
-                self.continue_poll(poll, facts, find, now)
+            Phase::Confirming(poll) | Phase::Disputed(poll, _) => {
+                self.continue_poll(poll, false, facts, find, now)
             }
+            Phase::Outside(poll, _) => self.continue_poll(poll, true, facts, find, now),
         };
         if was != (self.is_outside(), self.is_disputed()) {
             self.log_phase();
@@ -335,6 +342,7 @@ impl Acceptance {
     fn continue_poll(
         &mut self,
         mut poll: Poll,
+        was_outside: bool,
         facts: Facts,
         find: &mut dyn FnMut(Group) -> Vec<Candidate>,
         now: Instant,
@@ -348,6 +356,8 @@ impl Acceptance {
         let accepts = |name: &NameHash| rejections.iter().all(|it| it.by != *name);
         let accepting = self.recent_probers(now).filter(accepts).count();
         let is_outside = match rejections.len() {
+            // Members that this node adds or reaps meanwhile do not show that anybody accepts it.
+            1 if was_outside => accepting == 0,
             1 => accepting == 0 && facts.others <= 1 && shows_replacement(&why, facts),
             // The count of probers ends there, and any number of further members may accept it.
             rejecting => rejecting >= accepting && accepting < MAX_PROBERS,

@@ -257,3 +257,34 @@ fn rejection_ends_when_its_senders_are_gone() {
     world.run(16);
     assert_eq!(world.node.cause(), None);
 }
+
+#[test]
+fn changes_of_the_own_list_end_no_rejection() {
+    let mut world = World::new(1);
+    world.facts.is_at_limit = true;
+    world.reject(1..2, TableFull);
+    world.run(22);
+    (world.facts.is_at_limit, world.facts.others) = (false, 2);
+    world.run(120);
+    assert!(world.node.is_outside());
+}
+
+#[test]
+fn conflict_about_the_name_starts_a_poll() {
+    let mut world = World::new(3);
+    world.reject(1..4, NameConflict);
+    world.node.handle_name_conflict(world.now);
+    world.run(4);
+    assert!(world.node.is_outside());
+}
+
+#[test]
+fn many_probers_outweigh_as_many_rejections() {
+    let mut world = World::new(20);
+    world.reject(1..9, TableFull);
+    for peer in 1..9 {
+        world.node.handle_running_peer(addr(peer), world.now);
+    }
+    world.run(60);
+    assert!(world.node.is_disputed());
+}

@@ -6,6 +6,8 @@ use crate::join::seeds::schedule::*;
 use crate::join::seeds::*;
 use crate::transport::FailureKind;
 
+mod silence;
+
 const OWN: u8 = 1;
 
 fn addr(number: u8) -> SocketAddr {
@@ -452,42 +454,4 @@ fn join_during_a_lookup_repeats_it_soon() {
     join.handle_lookup(missing, true, false, nobody, now);
     join.follow_attempts(None, false, now);
     assert_eq!(join.next_timeout(), Some(now + LOOKUP_AFTER_JOIN));
-}
-
-fn unresolved(seed: &str) -> Lookup {
-    Lookup::new(seed, Err("no such name".to_owned()))
-}
-
-#[test]
-fn late_name_gets_the_whole_wait() {
-    // The node is a seed by its host name, or learns that from the late name.
-    for (seeds, late_by) in [(&["seeds:7946"][..], 12), (&["seeds:7946", "own:7946"], 9)] {
-        let start = Instant::now();
-        let mut join = join_of(seeds, start);
-        let lookups = seeds.iter().copied().map(unresolved).collect();
-        join.handle_lookup(lookups, true, true, nobody, start);
-        let late = start + Duration::from_secs(late_by);
-        join.handle_lookup(found(&[OWN, 2]), true, true, nobody, late);
-        // Further addresses of that name prolong nothing.
-        join.handle_lookup(found(&[OWN, 3]), true, true, nobody, late + ANSWER_TIMEOUT / 2);
-        join.handle_timeout(late + ANSWER_TIMEOUT - Duration::from_millis(1));
-        assert!(!join.has_joined(), "{seeds:?}");
-        join.handle_timeout(late + ANSWER_TIMEOUT);
-        assert!(join.has_joined() && join.has_silent_seeds(), "{seeds:?}");
-    }
-}
-
-#[test]
-fn unresolved_name_of_another_seed_is_silent() {
-    for (seeds, silent) in [(&["own:7946"][..], 0), (&["own:7946", "seeds:7946"], 1)] {
-        let start = Instant::now();
-        let mut join = join_of(seeds, start);
-        let lookups = seeds.iter().copied().map(unresolved).collect();
-        join.handle_lookup(lookups, true, true, nobody, start);
-        join.handle_timeout(start + ANSWER_TIMEOUT);
-        assert!(join.has_joined());
-        assert_eq!((join.has_silent_seeds(), join.silent_seeds().count()), (silent > 0, silent));
-        join.handle_lookup(found(&[OWN]), true, true, nobody, start + ANSWER_TIMEOUT);
-        assert!(!join.has_silent_seeds(), "the name has no other host");
-    }
 }
