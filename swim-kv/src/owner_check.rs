@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use swim_node::MemberView;
 use swim_node::extension::{Context, Need};
 use swim_node::swim_core::{MemberId, MemberState};
 
@@ -14,7 +15,8 @@ use crate::frame::{Frame, Page, Request, Scope};
 use crate::send::{send, send_reliably};
 use crate::store::Store;
 
-/// Most members that are asked. Each answer is a page of heads, and so covers others too.
+/// Most questions that are open at a time, and most older members that are asked. Each answer is a
+/// page of heads, and so covers the others whose announcement has reached any member.
 const MAX_OWNERS: usize = 16;
 /// Pause between two questions to one member.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -28,18 +30,30 @@ pub(crate) struct OwnerCheck {
 impl OwnerCheck {
     /// Sends the questions that are due. Returns true while an answer or the first keys of an alive
     /// member are missing. O(n log n).
-    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store, fetcher: &Fetcher) -> bool {
+    ///
+    /// All members for which `is_new` holds are asked, because their keys may have reached nobody.
+    pub(crate) fn run(
+        &mut self,
+        cx: &mut Context<'_>,
+        store: &Store,
+        fetcher: &Fetcher,
+        is_new: &dyn Fn(&MemberView) -> bool,
+    ) -> bool {
         let alive = cx.members().views().iter().filter(|it| it.state() == MemberState::Alive);
-        let mut owners = Vec::from_iter(alive.map(|it| it.name()));
-        owners.retain(|name| store.get(name).is_none() && cx.is_peer(name));
-        if owners.iter().any(|name| fetcher.is_wanted(name)) {
+        let mut owners = Vec::from_iter(alive);
+        owners.retain(|it| store.get(it.name()).is_none() && cx.is_peer(it.name()));
+        if owners.iter().any(|it| fetcher.is_wanted(it.name())) {
             return true;
         }
         // Each node begins after its own name, so that no member gets the questions of all.
-        let first = owners.partition_point(|name| *name < cx.name().as_str());
+        let first = owners.partition_point(|it| it.name() < cx.name().as_str());
         owners.rotate_left(first);
-        let owners = Vec::from_iter(owners.into_iter().take(MAX_OWNERS).map(MemberId::from));
-        self.asked.retain(|member, _| owners.contains(member));
+        let has_answered = |name: &MemberId| self.asked.get(name) == Some(&None);
+        let owners = owners.into_iter().enumerate();
+        let owners = owners.filter(|(place, it)| *place < MAX_OWNERS || is_new(it));
+        let owners = owners.map(|(_, it)| MemberId::from(it.name()));
+        let owners = Vec::from_iter(owners.filter(|it| !has_answered(it)).take(MAX_OWNERS));
+        self.asked.retain(|member, due| due.is_none() || owners.contains(member));
 
         let question = Frame::Buckets(Scope::All, Vec::new()).encode();
         for owner in owners {

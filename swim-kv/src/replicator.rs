@@ -6,9 +6,9 @@ use std::fmt;
 use std::time::Instant;
 
 use bytes::BytesMut;
-use swim_node::MemberEvent;
 use swim_node::extension::{Context, Extension, ExtensionId};
 use swim_node::swim_core::{EventKind, MemberId, MemberState, Reason};
+use swim_node::{MemberEvent, MemberView};
 
 use crate::answers::Answers;
 use crate::broadcast::Broadcast;
@@ -124,12 +124,16 @@ impl Replicator {
     }
 
     /// Asks the alive members of which this node has no keys. Repeat the call while it returns true:
-    /// one of them may then still have some.
+    /// one of them may then still have some. `is_new` selects the members that must all be asked.
     ///
     /// For `swim-cluster`; not part of the stable API.
     #[doc(hidden)]
-    pub fn ask_owners(&mut self, cx: &mut Context<'_>) -> bool {
-        self.owner_check.run(cx, &self.store, &self.fetcher)
+    pub fn ask_owners(
+        &mut self,
+        cx: &mut Context<'_>,
+        is_new: &dyn Fn(&MemberView) -> bool,
+    ) -> bool {
+        self.owner_check.run(cx, &self.store, &self.fetcher, is_new)
     }
 
     /// Returns sizes and counters.

@@ -235,17 +235,17 @@ async fn stored_instance_stays_until_its_keys_arrive() {
     .await;
 }
 
-/// Restarts five hosts at once. They have no services yet.
-async fn restart_all(test: &str, without_udp: Option<u8>) -> Vec<Host> {
+/// Restarts `N` hosts at once. They have no services yet.
+async fn restart_all<const N: usize>(test: &str, without_udp: Option<u8>) -> Vec<Host> {
     let test = format!("{test}-{}", without_udp.unwrap_or(0));
-    let (mut hosts, before) = Hosts::cluster::<5>(&test, 20 * SECOND).await;
+    let (mut hosts, before) = Hosts::cluster::<N>(&test, 20 * SECOND).await;
     for host in before {
         host.stop().await;
     }
     hosts.without_udp = without_udp;
     hosts.starts += 1;
     let mut running = Vec::new();
-    for number in 1..=5 {
+    for number in 1..=N as u8 {
         running.push(hosts.start_without_services(number).await);
     }
     running
@@ -254,7 +254,7 @@ async fn restart_all(test: &str, without_udp: Option<u8>) -> Vec<Host> {
 #[tokio::test(start_paused = true)]
 async fn blocked_udp_shortens_no_answer_after_restarts() {
     for (blocked, millis) in [(1, 0), (3, 0), (1, 1_500), (3, 1_500), (5, 1_500)] {
-        let running = restart_all(&format!("no-udp-{millis}"), Some(blocked)).await;
+        let running = restart_all::<5>(&format!("no-udp-{millis}"), Some(blocked)).await;
         sleep(Duration::from_millis(millis)).await;
         for host in &running {
             host.add_services().await;
@@ -272,9 +272,24 @@ async fn blocked_udp_shortens_no_answer_after_restarts() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn many_hosts_without_services_hide_no_instance() {
+    let running = restart_all::<24>("one-service", Some(5)).await;
+    sleep(SECOND * 3 / 2).await;
+    running[4].add_services().await;
+    let is_current = |host: &&Host| {
+        let summary = host.catalog.summary();
+        let is_current = summary.synced && !summary.stale;
+        assert!(!is_current || host.catalog.instances("web").len() == 1, "{}", host.node.name());
+        is_current
+    };
+    let time = until(|| running.iter().filter(is_current).count() == running.len()).await;
+    assert!(time < 15 * SECOND, "{time:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn hosts_without_services_delay_lists_only_briefly() {
     for (without_udp, seconds) in [(None, 3), (Some(3), 12)] {
-        let running = restart_all("no-services", without_udp).await;
+        let running = restart_all::<5>("no-services", without_udp).await;
         let has_lists = |it: &Host| it.catalog.summary().synced && !it.catalog.summary().stale;
         let time = until(|| running.iter().all(has_lists)).await;
         assert!(time <= seconds * SECOND, "{time:?} with {without_udp:?}");
