@@ -1,7 +1,7 @@
 //! Tests the answers that clients get while a cluster shrinks, reboots and moves.
 //!
 //! `draw` makes a `Plan` from a seed, and `run` records what clients see of it. `judge` compares
-//! that with the table of answers in `docs/tasks/choice-of-instances.md`.
+//! that with the table of answers in `docs/internals/restarts.md`.
 
 mod draw;
 mod history;
@@ -35,6 +35,14 @@ const FIXED_SEEDS: &[u64] = &[
     100_004, // A host restarts after a newcomer has taken its place.
     100_005, // A host returns, and another one has its name.
     100_002, // A new seed finds only silent seeds.
+    100_073, // A restarted host is rejected for minutes, and then admitted.
+    100_350, // A rejected host reaps the member that it has removed.
+    100_440, // A member joins through a restarted seed whose name is taken.
+    100_549, // A rejected host gets the record of a seed that it has not asked yet.
+    100_680, // A host runs `force-leave` before it notices its rejection, and is admitted later.
+    101_137, // A restarted host joins a returning one that still suspects the lost members.
+    101_491, // Two hosts resume together, and packets of a crashed member have waited at one.
+    101_974, // The same with a stream of that member.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 4;

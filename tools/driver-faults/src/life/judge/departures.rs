@@ -15,8 +15,14 @@ pub(super) fn check_live(
     before: &List,
     list: &List,
 ) -> Option<(&'static str, String)> {
-    let is_ended =
-        |member: &&Member| agent.process_in(list, **member).is_some_and(has_ended_long_ago);
+    // An ack shows that the member runs at its address, but not which of its processes does.
+    let is_ended = |member: &&Member| {
+        agent.process_in(list, **member).is_some_and(|listed| {
+            let started = agent.all().filter(|it| it.life.time.start <= agent.now);
+            let there = started.filter(|it| it.life.address == listed.life.address);
+            there.filter(|it| it.life.member == **member).all(has_ended_long_ago)
+        })
+    };
     let member = list.live.difference(&before.live).find(is_ended)?;
     Some(("ended process becomes live", format!("it lists n{member} as live")))
 }
