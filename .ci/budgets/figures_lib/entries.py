@@ -24,6 +24,7 @@ Entries = Iterator[Passage | Budget]
 def entries() -> Entries:
     """All passages and budgets."""
     yield from verdicts()
+    yield from peaks()
     yield from foca()
     yield from leader()
     yield from blocked_udp()
@@ -63,20 +64,36 @@ def verdicts() -> Entries:
     yield Budget(table, "within its side, if a third is cut off for 8 s", own_side)
     for row in ("a third is cut off for 5 s", "two groups and six bridges"):
         yield Budget(table, row, by_size(reports, row))
-    for after, disturbance in [
-        ("| both directions are blocked |", "two groups and a bridge"),
-        ("| one direction is blocked |", "the same, one way"),
-    ]:
-        share = runs[300].cell("runs with such a report", disturbance=disturbance)
-        yield Passage(after, [*by_size(reports, disturbance).values(), share])
+    yield Budget(table, "two groups and one bridge", by_size(reports, "two groups and a bridge"))
+    yield Budget(table, "the same, one way", by_size(reports, "the same, one way"))
 
-    runs = {n: sim(f"suspect --nodes {n}", is_slow=n > 200) for n in (4, 14, 100, 200, 1000)}
-    runs[10000] = sim("suspect --nodes 10000 --seeds 1", is_slow=True)
-    for row, column in [
-        ("most packets to it in a second", "packets in a second"),
-        ("seconds from its return until all list it as alive", "all list it alive"),
-    ]:
-        yield Budget("a suspect, by members", row, {n: it.cell(column) for n, it in runs.items()})
+
+def peaks() -> Entries:
+    runs = {n: sim(f"peak --nodes {n}", is_slow=n > 100) for n in (10, 100, 1000)}
+    for row in (
+        "one changes its metadata",
+        "one sends an event",
+        "one leaves",
+        "one sends a query",
+        "one joins",
+        "one process crashes",
+        "one crashes and restarts",
+        "one is cut off for 5 s",
+        "one pauses for 10 s",
+        "one host falls silent",
+        "5 % fall silent",
+    ):
+        columns = ("packets to one", "connections to one", "packets from one")
+        cells = [run.cell(column, incident=row) for column in columns for run in runs.values()]
+        yield Passage(f"| {row} |", cells)
+    row = "one is cut off for 5 s"
+    seconds = {n: run.cell("all lists correct", incident=row) for n, run in runs.items()}
+    yield Budget("seconds from a return until all list it as alive, by members", row, seconds)
+
+    runs = {n: sim(f"one-path --nodes {n}", is_slow=True) for n in (100, 1000)}
+    for row, nodes, hosts in [("2 of 100", 100, 2), ("2 of 1,000", 1000, 2), ("50 of 100", 100, 50)]:
+        found = [runs[nodes].cell(it, cut_off=hosts) for it in ("median", "slowest")]
+        yield Passage(f"| {row} |", found)
 
 
 def foca() -> Entries:

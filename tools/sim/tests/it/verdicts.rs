@@ -7,7 +7,7 @@ use swim_sim::contender::Contender;
 use swim_sim::network::Network;
 use swim_sim::nodes::whole::WholeNode;
 use swim_sim::oracle::Oracle;
-use swim_sim::scenarios::{Disturbance, SilentMember, Verdicts, VerdictsOutcome};
+use swim_sim::scenarios::{Disturbance, Verdicts, VerdictsOutcome};
 use swim_sim::world::World;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -96,18 +96,7 @@ fn bridge_reports_no_death_and_nobody_twice() {
 #[test]
 fn suspicions_find_the_one_bridge() {
     let runs = runs(100, Disturbance::Bridge { bridges: 1, is_one_way: true }, 6);
-    assert!(runs.iter().all(|run| run.false_deaths < 10), "{runs:?}");
-}
-
-#[test]
-fn suspect_gets_few_packets_besides_the_last_pings() {
-    for nodes in [15, 100, 200, 600] {
-        let experiment = SilentMember { nodes, network: Network::default() };
-        let run = Contender::named("swim", nodes).unwrap().run(&experiment, 1);
-        let limit = 300.max(nodes as usize + 100);
-        assert!(run.peak <= limit && run.first_alive.unwrap() < 1.0, "{nodes} nodes: {run:?}");
-        assert!(run.all_dead.unwrap() < 8.0, "{nodes} nodes: {run:?}");
-    }
+    assert!(runs.iter().all(|run| run.false_deaths == 0), "{runs:?}");
 }
 
 #[test]

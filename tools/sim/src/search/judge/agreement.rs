@@ -1,6 +1,7 @@
 //! After the last fault, all members list the running ones, with their metadata and their keys.
 //!
-//! Two agents are not compared while one rejects the other.
+//! Two agents are not compared while one rejects the other. Two agents that the cluster rejects need
+//! not find each other.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -50,7 +51,7 @@ pub(in crate::search) fn judge(cluster: &Cluster, at: Time, views: &[View]) -> V
     for owner in views {
         let name = owner.name();
         for view in
-            peers(cluster, owner, views).filter(|it| !keys_of(it, name).eq(keys_of(owner, name)))
+            compared(cluster, owner, views).filter(|it| !keys_of(it, name).eq(keys_of(owner, name)))
         {
             let (kind, observer, subject) = (Kind::KeysDiffer, view.host, owner.host);
             let text = format!("{} does not have the keys of {}", observer.0, subject.0);
@@ -100,6 +101,19 @@ fn peers<'a>(
     })
 }
 
+/// Returns the [`peers`] with which one view must agree.
+fn compared<'a>(
+    cluster: &'a Cluster,
+    one: &'a View,
+    views: &'a [View],
+) -> impl Iterator<Item = &'a View> {
+    let are_apart = move |one: &View, other: &View| {
+        one.members.get(other.name()).is_none() && !is_accepted(cluster, one, views)
+    };
+    peers(cluster, one, views)
+        .filter(move |other| !(are_apart(one, other) && are_apart(other, one)))
+}
+
 fn keys_of<'a>(view: &'a View, name: &str) -> impl Iterator<Item = (&'a str, &'a [u8])> {
     view.keys.of(name).into_iter().flat_map(Snapshot::iter)
 }
@@ -117,7 +131,7 @@ fn wrong_entry(
     if let Some(ended) = ended.filter(|_| !is_excused) {
         return Some((member_at(ended.address()), "although it has ended"));
     }
-    peers(cluster, view, views).find_map(|other| {
+    compared(cluster, view, views).find_map(|other| {
         let own = other.members.local();
         let how = match view.members.get(&own.name) {
             None => "not at all",
