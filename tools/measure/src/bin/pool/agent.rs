@@ -13,6 +13,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// A running agent. A drop kills it.
 pub(crate) struct Agent {
+    command: Command,
     process: Child,
     data_dir: Option<PathBuf>,
     pub(crate) http: SocketAddr,
@@ -46,7 +47,33 @@ impl Agent {
         }
         let process = command.args(&arguments.flags).spawn();
         let process = process.map_err(|error| format!("{}: {error}", arguments.swim.display()))?;
-        Ok(Self { process, data_dir: has_data_dir.then_some(directory), http, dns, consul })
+        Ok(Self {
+            command,
+            process,
+            data_dir: has_data_dir.then_some(directory),
+            http,
+            dns,
+            consul,
+        })
+    }
+
+    /// Kills the process, and starts the next one at once.
+    pub(crate) fn restart(&mut self) -> Outcome {
+        self.process.kill()?;
+        self.process.wait()?;
+        self.process = self.command.spawn()?;
+        Ok(())
+    }
+
+    /// Sends a signal, such as `STOP`.
+    pub(crate) fn signal(&self, name: &str) -> Outcome {
+        let command = format!("kill -{name} {}", self.process.id());
+        let status = Command::new("sh").args(["-c", &command]).status()?;
+        if status.success() { Ok(()) } else { Err(format!("`{command}` has failed").into()) }
+    }
+
+    pub(crate) fn metric(&self, name: &str) -> Outcome<f64> {
+        number(&clients::get(self.http, "/metrics")?, &format!("{name} "))
     }
 
     /// Returns the processor time so far in seconds, also that of threads that have ended.

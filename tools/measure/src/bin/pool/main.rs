@@ -9,11 +9,16 @@
 //! then joins through it and is measured, while members and instances change. The exit code is 1 if
 //! it misses a goal, or if its counts of members and instances are wrong at the end.
 //!
+//! With `--bursts`, 10,000 members do not change. They send the agent their [`bursts`] when it joins,
+//! restarts after a crash, and returns from a pause. That needs `ulimit -n` above their number.
+//!
 //! It needs Linux, where the loopback has all addresses of 127.0.0.0/8.
 #![forbid(unsafe_code)]
 
 mod agent;
+mod bursts;
 mod clients;
+mod member;
 mod mirror;
 mod population;
 
@@ -37,15 +42,20 @@ struct Arguments {
     /// Use a small cluster, and check only that the agent follows it
     #[arg(long)]
     quick: bool,
+    /// Measure the bursts at a join, a restart and a pause instead
+    #[arg(long)]
+    bursts: bool,
     /// The program
     #[arg(long, default_value = "target/release/swim")]
     swim: PathBuf,
     /// Simulated members
     #[arg(long, default_value = "65000", default_value_if("quick", "true", "2500"))]
+    #[arg(default_value_if("bursts", "true", "10000"))]
     #[arg(value_parser = clap::value_parser!(u32).range(100..=1_000_000))]
     members: u32,
     /// Their instances of services
     #[arg(long, default_value = "170000", default_value_if("quick", "true", "3000"))]
+    #[arg(default_value_if("bursts", "true", "26000"))]
     instances: u32,
     /// Values of the metadata `zone`; with 0, members have no metadata
     #[arg(long, default_value_t = 3)]
@@ -77,26 +87,45 @@ fn main() -> Outcome<ExitCode> {
     wait_for_counts(&seed, population.counts(1))?;
     println!("{members} members, {instances} instances, {zones} zones");
 
-    let (agent, has_met_goals) = thread::scope(|scope| {
-        let (running, end) = mpsc::channel();
-        let changes = scope.spawn(|| population.change_until(end));
-        let measured = measure(&arguments, &mirror, &seed);
-        drop(running);
-        changes.join().expect("the changes do not panic").and(measured)
-    })?;
+    let mut table = Table { has_goals: !arguments.quick, has_missed: false };
+    let agent = if arguments.bursts {
+        bursts::measure(&arguments, &mirror, &seed, population.live(), &mut table)?
+    } else {
+        thread::scope(|scope| {
+            let (running, end) = mpsc::channel();
+            let changes = scope.spawn(|| population.change_until(end));
+            let measured = measure(&arguments, &mirror, &seed, &mut table);
+            drop(running);
+            changes.join().expect("the changes do not panic").and(measured)
+        })?
+    };
     wait_for_counts(&agent, population.counts(2))?;
-    Ok(if has_met_goals { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if table.has_missed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-/// Starts the agent and prints its figures. Returns it, and whether it has met all goals.
-fn measure(arguments: &Arguments, mirror: &Mirror, seed: &Agent) -> Outcome<(Agent, bool)> {
-    let mut has_met_goals = true;
-    let mut row = |what: &str, figure: f64, unit: &str, goal: Option<f64>| {
-        let goal = goal.filter(|_| !arguments.quick);
-        has_met_goals &= goal.is_none_or(|goal| figure <= goal);
+/// Prints figures, and compares them with their goals.
+struct Table {
+    has_goals: bool,
+    has_missed: bool,
+}
+
+impl Table {
+    fn row(&mut self, what: &str, figure: f64, unit: &str, goal: Option<f64>) {
+        let goal = goal.filter(|_| self.has_goals);
+        self.has_missed |= goal.is_some_and(|goal| figure > goal);
         let verdict = |goal| format!("{} {goal}", if figure <= goal { "meets" } else { "MISSES" });
         println!("{what:<56}{figure:>9.2} {unit:<5}{}", goal.map(verdict).unwrap_or_default());
-    };
+    }
+}
+
+/// Starts the agent, prints its figures, and returns it.
+fn measure(
+    arguments: &Arguments,
+    mirror: &Mirror,
+    seed: &Agent,
+    table: &mut Table,
+) -> Outcome<Agent> {
+    let mut row = |what: &str, figure, unit: &str, goal| table.row(what, figure, unit, goal);
 
     let (start, seed_cpu) = (Instant::now(), seed.cpu()?);
     let agent = Agent::start(arguments, mirror.agents[1], mirror.agents[0], arguments.data_dir)?;
@@ -146,7 +175,7 @@ fn measure(arguments: &Arguments, mirror: &Mirror, seed: &Agent) -> Outcome<(Age
         row(&format!("GET {path}"), start.elapsed().as_secs_f64() * 1e3, "ms", None);
     }
     row("peak of the memory after these", agent.memory("VmHWM:")?, "MiB", None);
-    Ok((agent, has_met_goals))
+    Ok(agent)
 }
 
 fn wait_for_counts(agent: &Agent, expected: Counts) -> Outcome {

@@ -4,10 +4,11 @@
 //! that member. So real code answers every comparison and fetch, and each agent receives about as
 //! much as a member sends. Only probes and the seed's join are answered here.
 
+use std::collections::HashSet;
 use std::io::{self, IoSliceMut, Read as _, Write as _};
 use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 use bytes::BytesMut;
@@ -43,6 +44,10 @@ pub(crate) struct Mirror {
     pub(crate) agents: [SocketAddr; 2],
     /// The members below this number are gone, and answer nothing.
     pub(crate) first_live: AtomicU32,
+    /// The highest incarnation that the measured agent has sent.
+    pub(crate) incarnation: AtomicU64,
+    /// The sequence numbers of the members' own pings that have no ack yet.
+    open_pings: Mutex<HashSet<u64>>,
     port: u16,
     socket: UdpSocket,
     state: UdpSocketState,
@@ -72,10 +77,19 @@ impl Mirror {
         let socket = UdpSocket::from(bind_loopback(Type::DGRAM, port)?);
         let state = UdpSocketState::new((&socket).into())?;
         socket.set_nonblocking(false)?;
+        // The one socket stands for those of all members, and must not lose a burst of acks.
+        state.set_recv_buffer_size((&socket).into(), 16 << 20)?;
         let free = |host| TcpListener::bind((host, 0))?.local_addr();
         let (agents, codec) =
             ([free("127.99.0.1")?, free("127.99.0.2")?], ProtobufCodec::new("swim")?);
-        Ok((Arc::new(Self { agents, first_live: 0.into(), port, socket, state, codec }), listener))
+        let (first_live, incarnation, open_pings) = Default::default();
+        let mirror =
+            Self { agents, first_live, incarnation, open_pings, port, socket, state, codec };
+        Ok((Arc::new(mirror), listener))
+    }
+
+    pub(crate) fn open_pings(&self) -> MutexGuard<'_, HashSet<u64>> {
+        self.open_pings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn address(&self, member: u32) -> SocketAddr {
@@ -142,7 +156,10 @@ impl Mirror {
         if !answers.is_empty() {
             self.send(member, sender, &self.packet(&answers, None))?;
         }
-        Ok(self.send(member, receiver, &packet)?)
+        if packet != self.packet(&[], None) {
+            self.send(member, receiver, &packet)?;
+        }
+        Ok(())
     }
 
     fn handle_stream(&self, mut stream: &TcpStream, list: &[u8]) -> Outcome {
@@ -171,6 +188,21 @@ impl Mirror {
         Ok(())
     }
 
+    /// Notes the acks and the incarnation that the bursts need.
+    fn note(&self, message: &GossipMessage) {
+        match message {
+            Ack { seq, .. } | GossipMessage::LocatedAck { seq, .. } => {
+                self.open_pings().remove(seq);
+            }
+            GossipMessage::Gossip { updates } => {
+                for update in updates.iter().filter(|it| it.address == Some(self.agents[1])) {
+                    self.incarnation.fetch_max(update.incarnation, Relaxed);
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// Returns a member's own answers to a packet, and the packet as that member would send it.
     fn reflect(
         &self,
@@ -180,6 +212,7 @@ impl Mirror {
     ) -> Outcome<(Vec<GossipMessage>, BytesMut)> {
         let (own, mut messages) = (MemberId(name(member)), Vec::new());
         self.codec.decode(packet, &mut messages)?;
+        messages.iter().for_each(|message| self.note(message));
         let answers = messages.iter().filter_map(|message| answer(message, &own)).collect();
         messages.retain_mut(|message| match message {
             Ping { from, .. } | SyncRequest { from } | Held { from, .. } => {

@@ -75,6 +75,10 @@ impl<'a> Population<'a> {
         self.live.clone().map(|member| self.record(member)).collect()
     }
 
+    pub(crate) fn live(&self) -> Range<u32> {
+        self.live.clone()
+    }
+
     pub(crate) fn counts(&self, agents: u32) -> Counts {
         Counts {
             members: self.live.len() as u32 + agents,
