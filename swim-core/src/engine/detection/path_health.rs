@@ -91,8 +91,12 @@ impl PathHealth {
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Adds or removes this node's mark as degraded. Runs once a period.
+    ///
+    /// An excluded node keeps its record. A higher incarnation would take its name from the agent
+    /// that the members list under it.
     pub(crate) fn update_degraded_mark(&mut self, now: Time) {
-        if self.membership.leave.is_some() || self.detection.path_health.isolated {
+        let is_listed = self.membership.leave.is_none() && !self.membership.is_excluded;
+        if !is_listed || self.detection.path_health.isolated {
             return;
         }
         let enabled = self.cx.config.mechanisms.degraded && self.cx.detects_isolation();

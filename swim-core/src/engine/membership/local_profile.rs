@@ -26,6 +26,11 @@ impl<P: Profile> Engine<P> {
         }
     }
 
+    /// Sets whether most members do not list this node as live, although it reaches them.
+    pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
+        self.membership.is_excluded = is_excluded;
+    }
+
     /// This node's own incarnation.
     pub fn incarnation(&self) -> Incarnation {
         self.cx.table.own_incarnation()

@@ -45,6 +45,8 @@ pub(crate) struct Membership<A> {
     pub(crate) incarnation_limit: IncarnationLimit,
     pub(crate) last_refutation: Time,
     pub(crate) absence: Absence,
+    /// Whether most members do not list this node as live, although it reaches them.
+    pub(crate) is_excluded: bool,
 }
 
 impl<A: Copy + PartialEq> Membership<A> {
@@ -54,6 +56,7 @@ impl<A: Copy + PartialEq> Membership<A> {
             leave: None,
             last_refutation: Time::ZERO,
             absence: Absence::new(),
+            is_excluded: false,
             forced_leaves: ForcedLeaves::default(),
             tombstones: Tombstones::default(),
             reconnect: Reconnect::new(),

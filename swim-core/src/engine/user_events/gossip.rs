@@ -240,12 +240,7 @@ impl<P: Profile> Engine<P> {
         let can_miss = others > self.cx.config.fanout && self.cx.table.n() < 10;
         let weight = if can_miss { 2 * weight } else { weight };
         let to_all = (2 * SENT).saturating_mul(others as u32).min(MOST_SENT);
-        if self.user_events.is_excluded { weight.max(to_all) } else { weight }
-    }
-
-    /// Sets whether most members list this node as dead, although it reaches them.
-    pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
-        self.user_events.is_excluded = is_excluded;
+        if self.membership.is_excluded { weight.max(to_all) } else { weight }
     }
 
     /// Gossips an event that was just archived, unless this is a single-node cluster.

@@ -62,8 +62,6 @@ pub(crate) struct UserEvents<B> {
     /// Comparisons that may still be answered in this period.
     answers: u32,
     history: History,
-    /// Whether most members drop this node's events, because they list it as dead.
-    is_excluded: bool,
     /// Set while this node joins and must not send events yet.
     join_buffer: Option<JoinBuffer<B>>,
     /// Set while the caller delays this node's events. Queries are never in it.
@@ -100,7 +98,6 @@ impl<B: Body> UserEvents<B> {
             checks: 0,
             answers: ANSWERS_PER_PERIOD,
             history: History::SingleNode,
-            is_excluded: false,
             join_buffer: None,
             delayed: None,
         }
