@@ -91,9 +91,9 @@ def peaks() -> Entries:
     yield Budget("seconds from a return until all list it as alive, by members", row, seconds)
 
     runs = {n: sim(f"one-path --nodes {n}", is_slow=True) for n in (100, 1000)}
-    for row, nodes, hosts in [("2 of 100", 100, 2), ("2 of 1,000", 1000, 2), ("50 of 100", 100, 50)]:
+    for hosts, nodes in [(2, 100), (2, 1000), (50, 100)]:
         found = [runs[nodes].cell(it, cut_off=hosts) for it in ("median", "slowest")]
-        yield Passage(f"| {row} |", found)
+        yield Passage(f"| {hosts} of {nodes:,} |", found)
 
 
 def foca() -> Entries:
