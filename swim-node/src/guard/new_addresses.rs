@@ -234,9 +234,10 @@ impl NewAddresses {
 }
 
 /// Returns true if an update would make a process live that may have ended. Either its sender has
-/// missed an end that this node saw, or the packet has waited during this node's standstill. The
-/// answer on a stream that this node has opened since `is_fresh`. An update that `is_own` comes from
-/// the member's host, which disproves its silence.
+/// missed an end that this node saw, or the packet has waited during this node's standstill.
+///
+/// `is_fresh` says that the packet has not waited: it answers a stream that this node has opened
+/// after the standstill. `is_own` says that it comes from the member's host, which is then not silent.
 fn may_have_ended(env: &Env, update: &UpdateRef<'_>, is_fresh: bool, is_own: bool) -> bool {
     let is_stale = env.time < env.stale_until && !is_fresh;
     let is_doubtful = is_stale
