@@ -7,24 +7,24 @@
 //! NAT gateway. While the process is short of sockets, the last result holds.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
 
-use swim_transport::internal::BoxFuture;
-use swim_transport::{BindError, Shortage};
+use swim_transport::Shortage;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::Members;
 use crate::access::Subnet;
-use crate::discovery::advertised_address::{self, has_address, may_be_elsewhere};
+use crate::address::advertised;
+use crate::address::choice::{self, Facts, Occasion, Provisional, may_be_elsewhere};
+use crate::address::host::{Host, has_address};
+use crate::address::network_changes::NetworkChanges;
 use crate::discovery::announcement::Discovery;
-use crate::discovery::network_changes::NetworkChanges;
-use crate::discovery::provisional_address::Choice;
 use crate::discovery::{Announcement, Lookup, Resolver};
-use crate::driver::BoundTransport;
 use crate::driver::input::{AddressChange, Input};
+use crate::driver::rebind::Rebind;
 
+const LOG_TARGET: &str = "swim_cluster::driver::address_watch";
 /// Pause between two checks. A member must be back within the tolerated pause.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Pause between two checks while the kernel reports no change. They show a shortage of sockets
@@ -34,10 +34,6 @@ const QUIET_INTERVAL: Duration = Duration::from_secs(5);
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(3);
 /// Number of members whose routes show the new address.
 const ROUTED_MEMBERS: usize = 8;
-
-/// Binds a transport again, at another address.
-pub(crate) type Rebind =
-    Arc<dyn Fn(SocketAddr) -> BoxFuture<'static, Result<BoundTransport, BindError>> + Send + Sync>;
 
 /// The addresses of a node, and the settings from which it has chosen them.
 pub(crate) struct AddressWatch {
@@ -109,7 +105,7 @@ impl AddressWatch {
 
     /// Returns false if the user has named the watched address.
     fn can_move(&self) -> bool {
-        let literal = self.advertise.as_deref().and_then(advertised_address::literal);
+        let literal = self.advertise.as_deref().and_then(advertised::literal);
         let is_advertised = literal.is_some_and(|it| it.ip() == self.watched().ip());
         !is_advertised && (!self.is_bind_given || self.bound.ip().is_unspecified())
     }
@@ -187,7 +183,7 @@ impl AddressWatch {
                 let _ = to.send(Input::Address(change.into())).await;
             }
             Err(why) if why != found.last_error => {
-                tracing::warn!("cannot move to the new address of this host: {why}");
+                tracing::warn!(target: LOG_TARGET, "cannot move to the new address of this host: {why}");
                 found.last_error = why;
             }
             _ => {}
@@ -207,7 +203,7 @@ impl AddressWatch {
         let is_final = !self.can_move() || self.ask_if_reached(to).await?;
         let members = members.borrow().clone();
         if is_final {
-            tracing::debug!("the address {} is no longer provisional", self.watched());
+            tracing::debug!(target: LOG_TARGET, "the address {} is no longer provisional", self.watched());
             if found.peers.is_some() {
                 // The peers from the time of a loss could lead back to a former address.
                 found.peers = Some(self.peers(&members).await?).filter(|_| self.can_move());
@@ -219,13 +215,15 @@ impl AddressWatch {
         let others: Vec<_> = others.map(|member| member.address()).collect();
         // Other members check only the advertised address.
         let allow = if self.advertise.is_some() { &[][..] } else { &self.allow };
-        Choice {
-            bound: self.bound.ip(),
-            current: self.watched().ip(),
-            first: found.first_ip,
-            allow,
-        }
-        .choose(&seeds, &others)
+        let (current, first) = (self.watched().ip(), found.first_ip);
+        self.choose(
+            &seeds,
+            Occasion::Provisional(Provisional { current, first, allow, live: &others }),
+        )
+    }
+
+    fn choose(&self, seeds: &[Lookup], occasion: Occasion<'_>) -> Result<Option<IpAddr>, Shortage> {
+        choice::choose(&Facts { bound: Some(self.bound.ip()), seeds, occasion }, &Host::read()?)
     }
 
     /// Returns whether a member on another host has reached the node since the last call.
@@ -240,12 +238,12 @@ impl AddressWatch {
     /// Returns the source address of the route to the peers from the time of the last loss.
     async fn route_after_loss(&self, found: &mut Findings) -> Result<Option<IpAddr>, Shortage> {
         let Some(peers) = &mut found.peers else { return Ok(None) };
-        let mut routed = advertised_address::routed_ip(self.bound.ip(), peers)?;
+        let mut routed = self.choose(&[], Occasion::Loss(peers))?;
         if found.is_lost && routed.is_none() && found.last_lookup.elapsed() >= LOOKUP_INTERVAL {
             // The members may have moved to another network too.
             found.last_lookup = Instant::now();
             let seeds = self.seed_addresses().await?;
-            routed = advertised_address::routed_ip(self.bound.ip(), &seeds)?;
+            routed = self.choose(&[], Occasion::Loss(&seeds))?;
             if routed.is_some() {
                 *peers = seeds;
             }
@@ -256,11 +254,11 @@ impl AddressWatch {
     fn log_turn(&self, is_lost: bool) {
         let ip = self.watched().ip();
         if !is_lost {
-            tracing::info!("this host has the address {ip} again");
+            tracing::info!(target: LOG_TARGET, "this host has the address {ip} again");
         } else if self.can_move() {
-            tracing::warn!("this host has lost the address {ip}: looking for a new one");
+            tracing::warn!(target: LOG_TARGET, "this host has lost the address {ip}: looking for a new one");
         } else {
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 setting = "bind,advertise",
                 "this host has lost the bound address {ip}: this agent sends nothing until it \
                  returns"
@@ -278,8 +276,8 @@ impl AddressWatch {
 
     async fn seed_addresses(&self) -> Result<Vec<SocketAddr>, Shortage> {
         let seeds = self.seeds.borrow().clone();
-        let seeds = advertised_address::look_up_seeds(&seeds, &self.resolver).await;
-        advertised_address::known_addresses(&seeds)
+        let seeds = advertised::look_up_seeds(&seeds, &self.resolver).await;
+        Ok(choice::known_addresses(&seeds, &Host::read()?))
     }
 
     /// Moves to the address that the node would choose now, if that is another one. `routed` is the
@@ -309,16 +307,16 @@ impl AddressWatch {
             transport = Some((self.rebind)(bound).await.map_err(|error| error.to_string())?);
         }
         if advertised == self.advertised {
-            tracing::warn!("this agent has moved from {} to {bound}", self.bound);
+            tracing::warn!(target: LOG_TARGET, "this agent has moved from {} to {bound}", self.bound);
         } else {
-            tracing::warn!("this agent has moved from {} to {advertised}", self.advertised);
+            tracing::warn!(target: LOG_TARGET, "this agent has moved from {} to {advertised}", self.advertised);
         }
         (self.bound, self.advertised) = (bound, advertised);
         Ok(Some(AddressChange::Moved { advertised, transport, announcement: self.announce() }))
     }
 
     async fn resolve(&self, given: &str, bound: SocketAddr) -> Result<IpAddr, String> {
-        let ip = advertised_address::resolve_address(given, bound, &self.resolver).await?.ip();
+        let ip = advertised::resolve_address(given, bound, &self.resolver).await?.ip();
         if bound.ip().is_unspecified() && !has_address(ip).map_err(|it| it.to_string())? {
             return Err(format!("{given} still leads to {ip}"));
         }
@@ -327,7 +325,7 @@ impl AddressWatch {
 
     fn announce(&self) -> Option<Announcement> {
         let started = self.discovery.start(self.bound, self.advertised, &self.resolver);
-        started.inspect_err(|error| tracing::warn!("{error}")).ok().flatten()
+        started.inspect_err(|error| tracing::warn!(target: LOG_TARGET, "{error}")).ok().flatten()
     }
 }
 

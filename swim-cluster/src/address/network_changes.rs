@@ -54,7 +54,11 @@ mod netlink {
             if let Err(error) = result
                 && !is_shortage(&error)
             {
-                tracing::debug!(%error, "cannot use netlink: polling the address of this host");
+                tracing::debug!(
+                    target: "swim_cluster::discovery::network_changes::netlink",
+                    %error,
+                    "cannot use netlink: polling the address of this host"
+                );
                 *self = Self::Failed;
             }
         }
