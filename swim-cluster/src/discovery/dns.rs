@@ -1,27 +1,24 @@
 //! Queries DNS servers: those of resolv.conf, or a configured one.
 
+mod servers;
+
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::time::Duration;
 
-use hickory_resolver::config::{
-    ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
-};
 use hickory_resolver::net::NetError;
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::op::Query;
 use hickory_resolver::proto::rr::rdata::SRV;
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
-use hickory_resolver::{Hosts, Resolver, TokioResolver};
+use hickory_resolver::{Hosts, TokioResolver};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::discovery::{FoundAddresses, LOOKUP_TIMEOUT, shuffle_if_many};
+use servers::{ask_in_order, resolvers};
 
-/// Timeout of one question. Each is sent twice.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout of all questions about a host, one for each search domain. It leaves time to read the
 /// hosts file.
 const HOST_TIMEOUT: Duration = Duration::from_secs(8);
@@ -41,7 +38,7 @@ pub(crate) async fn host(
     name: &str,
     port: u16,
 ) -> Result<Vec<SocketAddr>, String> {
-    let ips = host_ips(&resolver(server)?, &parse_name(name)?).await?;
+    let ips = host_ips(&resolvers(server)?, &parse_name(name)?).await?;
     Ok(ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
 }
 
@@ -51,8 +48,14 @@ pub(crate) async fn service(
     server: Option<SocketAddr>,
     name: &str,
 ) -> Result<FoundAddresses, String> {
-    let resolver = resolver(server)?;
-    let found = resolver.srv_lookup(parse_name(name)?).await.map_err(describe)?;
+    let (mut resolvers, name) = (resolvers(server)?, parse_name(name)?);
+    let ask = |resolver: &TokioResolver| {
+        let (resolver, name) = (resolver.clone(), name.clone());
+        async move { resolver.srv_lookup(name).await }
+    };
+    let (answered, found) = ask_in_order(&resolvers, ask).await.map_err(describe)?;
+    // The targets do not wait for the silent servers again.
+    resolvers.rotate_left(answered);
     let mut targets: BTreeMap<u16, Vec<&SRV>> = BTreeMap::new();
     for record in found.answers() {
         if let RData::SRV(target) = &record.data
@@ -72,9 +75,9 @@ pub(crate) async fn service(
         let hasher = RandomState::new();
         targets.sort_by_key(|(place, target)| (*place, hasher.hash_one(target.priority)));
         for (place, (_, target)) in targets.into_iter().take(MAX_TARGETS).enumerate() {
-            let (resolver, name, port) = (resolver.clone(), target.target.clone(), target.port);
+            let (resolvers, name, port) = (resolvers.clone(), target.target.clone(), target.port);
             lookups.spawn(async move {
-                let ips = host_ips(&resolver, &name).await;
+                let ips = host_ips(&resolvers, &name).await;
                 (priority, place, port, ips.map_err(|why| format!("{}: {why}", name.to_ascii())))
             });
         }
@@ -119,11 +122,14 @@ fn by_weight(targets: Vec<&SRV>) -> Vec<&SRV> {
 }
 
 /// Asks the DNS for a host, and then the hosts file.
-async fn host_ips(resolver: &TokioResolver, name: &Name) -> Result<Vec<IpAddr>, String> {
+async fn host_ips(resolvers: &[TokioResolver], name: &Name) -> Result<Vec<IpAddr>, String> {
     let started = Instant::now();
-    let mut lookup = pin!(resolver.lookup_ip(name.clone()));
+    let mut lookup = pin!(ask_in_order(resolvers, |resolver| {
+        let (resolver, name) = (resolver.clone(), name.clone());
+        async move { resolver.lookup_ip(name).await }
+    }));
     let mut answer = timeout(LISTED_HOST_TIMEOUT, &mut lookup).await;
-    if let Ok(Ok(found)) = answer {
+    if let Ok(Ok((_, found))) = answer {
         return Ok(found.iter().collect());
     }
     let listed = in_hosts_file(name);
@@ -134,7 +140,7 @@ async fn host_ips(resolver: &TokioResolver, name: &Name) -> Result<Vec<IpAddr>, 
         answer = timeout_at(started + HOST_TIMEOUT, lookup).await;
     }
     match answer {
-        Ok(Ok(found)) => Ok(found.iter().collect()),
+        Ok(Ok((_, found))) => Ok(found.iter().collect()),
         Ok(Err(error)) => Err(describe(error)),
         Err(_) => Err(describe(NetError::Timeout)),
     }
@@ -155,61 +161,6 @@ pub(crate) fn in_hosts_file(name: &Name) -> Vec<IpAddr> {
         }
     }
     found
-}
-
-/// Creates a resolver for one lookup. It reads resolv.conf each time, so that changes apply at
-/// once.
-fn resolver(server: Option<SocketAddr>) -> Result<TokioResolver, String> {
-    let system = read_system_conf();
-    let (config, mut options) = match server {
-        Some(SocketAddr::V6(server)) if server.ip().is_unicast_link_local() => {
-            return Err(format!(
-                "a DNS server at a link-local address, {server}, is not supported"
-            ));
-        }
-        Some(server) => {
-            let mut connections = [ConnectionConfig::udp(), ConnectionConfig::tcp()];
-            connections.iter_mut().for_each(|connection| connection.port = server.port());
-            // The search domains hold for every server, unlike the options. With the `ndots` of
-            // Kubernetes, most names would be tried in every search domain first.
-            let (mut config, _) = system.unwrap_or_default();
-            let mut options = ResolverOpts::default();
-            config.name_servers =
-                vec![NameServerConfig::new(server.ip(), true, connections.into())];
-            // `host_ips` reads the hosts file after the server's answer.
-            options.use_hosts_file = ResolveHosts::Never;
-            (config, options)
-        }
-        None => system.map_err(|error| format!("resolv.conf: {error}"))?,
-    };
-    options.cache_size = 0;
-    options.timeout = options.timeout.min(ANSWER_TIMEOUT);
-    // This is the number of retries.
-    options.attempts = options.attempts.min(1);
-    let mut builder = Resolver::builder_with_config(config, TokioRuntimeProvider::default());
-    *builder.options_mut() = options;
-    builder.build().map_err(describe)
-}
-
-#[cfg(not(target_os = "linux"))]
-fn read_system_conf() -> Result<(ResolverConfig, ResolverOpts), impl std::fmt::Display> {
-    hickory_resolver::system_conf::read_system_conf()
-}
-
-#[cfg(target_os = "linux")]
-fn read_system_conf() -> Result<(ResolverConfig, ResolverOpts), NetError> {
-    match std::fs::read("/etc/resolv.conf") {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => parse_conf(b""),
-        read => parse_conf(&read?),
-    }
-}
-
-/// Without a `nameserver` line, resolv.conf(5) means the local server. The library rejects that.
-#[cfg(target_os = "linux")]
-fn parse_conf(text: &[u8]) -> Result<(ResolverConfig, ResolverOpts), NetError> {
-    use hickory_resolver::system_conf::parse_resolv_conf;
-    parse_resolv_conf(text)
-        .or_else(|_| parse_resolv_conf([text, b"\nnameserver 127.0.0.1"].concat()))
 }
 
 /// Describes an error in one line. Its text can have parts of an answer.
@@ -238,18 +189,5 @@ mod tests {
         let mut counts = BTreeMap::from([(0, 0), (10, 0), (90, 0)]);
         (0..1000).for_each(|_| *counts.entry(first()).or_default() += 1);
         assert!(counts[&0] < 20 && counts[&10] > 20 && counts[&90] > 700, "{counts:?}");
-    }
-
-    #[test]
-    #[cfg(target_os = "linux")]
-    fn name_server_defaults_to_the_local_host() {
-        for (text, server) in
-            [("search a.test", "127.0.0.1"), ("search a.test\nnameserver ::1", "::1")]
-        {
-            let (config, _) = parse_conf(text.as_bytes()).unwrap();
-            let servers: Vec<_> = config.name_servers.iter().map(|it| it.ip.to_string()).collect();
-            assert_eq!(servers, [server]);
-            assert_eq!(config.search().len(), 1);
-        }
     }
 }
