@@ -1,6 +1,6 @@
 //! Recognizes seeds that lead to this node itself.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// The addresses and the host name of this node.
 #[derive(Debug, Clone)]
@@ -38,6 +38,16 @@ impl OwnAddress {
             ip.is_loopback() && !self.advertised.ip().is_loopback()
         };
         self.is_reached_at(address) || (address.port() == self.bound.port() && is_on_host)
+    }
+
+    /// Returns whether an address of a seed is only this host's entry for its own name, as Debian
+    /// writes it into the hosts file. The node need not listen there. A node with another loopback
+    /// address shares this host with others, and one of them may.
+    pub(crate) fn is_own_hosts_entry(&self, seed: &str, address: &SocketAddr) -> bool {
+        let bound = self.bound.ip().to_canonical();
+        address.ip() == Ipv4Addr::new(127, 0, 1, 1)
+            && (bound == Ipv4Addr::LOCALHOST || !bound.is_loopback())
+            && self.is_named_by(seed)
     }
 
     /// Returns whether a seed has the name of this host. Such a name may have no address until the
@@ -126,6 +136,20 @@ mod tests {
             let own = own(bound, bound);
             assert!(!own.is_reached_at(&address), "{bound}");
             assert_eq!(own.can_be_reached_at(&address), can_be_own, "{bound}");
+        }
+    }
+
+    #[test]
+    fn own_name_may_lead_to_debians_loopback_address() {
+        let address = "127.0.1.1:7946".parse().unwrap();
+        for (bound, seed, is_own) in [
+            ("127.0.0.1:7946", "swim-0:7946", true),
+            ("10.0.0.1:7946", "swim-0.example:7946", true),
+            ("127.0.0.1:7946", "swim-1:7946", false),
+            ("127.0.0.1:7947", "swim-0:7946", false),
+            ("127.0.0.2:7946", "swim-0:7946", false),
+        ] {
+            assert_eq!(own(bound, bound).is_own_hosts_entry(seed, &address), is_own, "{bound}");
         }
     }
 

@@ -53,6 +53,15 @@ fn found(numbers: &[u8]) -> Vec<Lookup> {
 }
 
 #[test]
+fn own_name_on_debian_starts_the_cluster_at_once() {
+    let now = Instant::now();
+    let mut join = join_of(&["own:7946"], now);
+    let found = Lookup::new("own:7946", Ok(vec![([127, 0, 1, 1], 7946).into()]));
+    assert!(!join.handle_lookup(vec![found], true, true, nobody, now));
+    assert!(join.has_joined() && join.is_seed());
+}
+
+#[test]
 fn moved_seed_is_asked_at_its_new_address() {
     let now = Instant::now();
     let mut join = seed_join(now);
