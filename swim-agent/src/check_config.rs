@@ -77,6 +77,8 @@ pub(crate) fn run(Args { mut files, format, mut flags }: Args) -> Result<(), Fai
             Ok(mut loaded) => {
                 let keyring = loaded.settings.keyring_file.as_ref().and_then(|it| it.0.file());
                 loaded.warnings.extend(keyring.and_then(owner_warning));
+                let bind = loaded.settings.bind.as_ref();
+                loaded.warnings.extend(bind.and_then(|bind| bind.absence_warning()));
                 (Vec::new(), Vec::new(), loaded.warnings)
             }
             Err(Rejected { report, .. }) => {

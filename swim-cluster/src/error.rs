@@ -69,6 +69,16 @@ pub enum SpawnError {
         /// Address family that other hosts would use.
         family: &'static str,
     },
+    /// The host has no address on the [interface](crate::NodeBuilder::bind_interface) or in the
+    /// [network](crate::NodeBuilder::bind_network) to bind.
+    #[error("cannot bind: this host has no address {wanted}; it has {found}")]
+    #[non_exhaustive]
+    NoSuchAddress {
+        /// The interface or the network, as text.
+        wanted: String,
+        /// The addresses of the host, as text.
+        found: String,
+    },
     /// The addresses of the host cannot be read at the moment.
     #[error("cannot read the addresses of this host: {0}")]
     Shortage(#[from] Shortage),
@@ -131,6 +141,7 @@ impl SpawnError {
             Self::Seed { .. } => Some("join"),
             Self::Advertise { .. } | Self::AdvertiseName { .. } => Some("advertise"),
             Self::NoAddress { .. } => Some("advertise,bind"),
+            Self::NoSuchAddress { .. } => Some("bind"),
             Self::Outside { .. } => Some("allow"),
             Self::NoRoom { .. } => Some("max_members"),
             Self::Discover { .. } => Some("discover,discover_interface"),

@@ -183,7 +183,8 @@ impl Node {
     /// A node that is a seed itself starts the cluster if no other seed answers for ten seconds.
     /// Any other node waits until a seed answers. A name conflict or an unreachable address keeps
     /// it waiting, so you may want a timeout. [`Info::unreached`] has the reason. The call also
-    /// waits while the cluster rejects a node that has joined before. Cancel safe.
+    /// waits while the node waits on loopback for an address, and while the cluster rejects a node
+    /// that has joined before. Cancel safe.
     ///
     /// [`Info::unreached`]: crate::diagnostics::Info::unreached
     ///

@@ -6,8 +6,10 @@ Each case has two hosts in network namespaces. The late one begins without an ad
 
 from __future__ import annotations
 
+import json
 import sys
 import tempfile
+import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -58,6 +60,12 @@ class Site:
         wait(f"the peer lists {ip}", lambda: self.address(self.peer) == f"{ip}:7946", step=0.2)
         self.late.wait_for("ready")
 
+    def expect_wait(self, awaited: str) -> None:
+        wait(f"the agent waits for {awaited}", lambda: awaited in self.info("unready"), step=0.2)
+
+    def info(self, key: str) -> str:
+        return str(json.loads(self.late.swim("info", "--format", "json")).get(key))
+
     def join_late(self, first_ip: str, *flags: str) -> None:
         self.peer.start()
         self.late.start("--join", PEER, *flags)
@@ -80,9 +88,15 @@ def case(function: Callable[[Site], None]) -> None:
     CASES[function.__name__] = function
 
 
-def add_name(name: str, ip: str) -> None:
-    with open("/etc/hosts", "a") as hosts:
-        hosts.write(f"{ip} {name}\n")
+HOSTS_LOCK = threading.Lock()
+
+
+def add_name(name: str, ip: str, former_ip: str = "") -> None:
+    """Changes the hosts file in place, because other cases read it meanwhile."""
+    with HOSTS_LOCK, open("/etc/hosts", "r+") as hosts:
+        text = hosts.read().replace(f"{former_ip} {name}\n", f"#{former_ip[1:]} {name}\n")
+        hosts.seek(0)
+        hosts.write(f"{text}{ip} {name}\n")
 
 
 @case
@@ -235,6 +249,71 @@ def loopback_stays_until_seeds_are_added(site: Site) -> None:
     config.write_text(f'join = ["{PEER}"]')
     site.late.swim("reload")
     site.expect_member()
+
+
+@case
+def waiting_agent_is_not_ready(site: Site) -> None:
+    config = site.lab.secret_file("swim.toml", f'join = ["{PEER}", "{LOCAL}:7000"]')
+    local = site.lab.agent("local", host=site.late.host)
+    local.bind, local.http = f"{LOCAL}:7000", f"{LOCAL}:7001"
+    local.start(until="ready")
+    site.late.start("--config", str(config))
+    wait("the local agent lists it", lambda: site.address(local) is not None, step=0.2)
+    site.expect_stay(LOCAL)
+    site.expect_wait("an address that leads to a seed")
+    config.write_text("")
+    site.late.swim("reload")
+    site.late.wait_for("ready")
+
+
+@case
+def dropped_vpn_opens_no_public_port(site: Site) -> None:
+    site.join_late(LOCAL)
+    site.add_dead_end(PUBLIC, is_default=True)
+    site.ip("address flush dev eth0")
+    site.expect_wait("a private address")
+    site.expect_stay(LATE)
+
+
+@case
+def moved_agent_returns_to_its_former_address(site: Site) -> None:
+    site.join_late(LOCAL)
+    site.ip("address add 10.77.0.3/24 dev eth0")
+    site.expect_stay(LATE)
+    site.ip(f"address delete {LATE}/16 dev eth0")
+    site.expect_member("10.77.0.3")
+    site.connect()
+    site.expect_member()
+    if "has it again" not in site.info("address_reason"):
+        raise Failure(f"the reason is: {site.info('address_reason')}")
+
+
+@case
+def interface_is_followed_and_never_left(site: Site) -> None:
+    site.add_dead_end("192.168.5.2", is_default=True)
+    site.connect()
+    site.peer.start()
+    site.late.start("--bind", "eth0", "--join", PEER)
+    site.expect_member()
+    site.ip("address flush dev eth0")
+    site.expect_wait("an address on the interface")
+    site.ip("address add 10.77.0.3/16 dev eth0")
+    site.expect_member("10.77.0.3")
+
+
+@case
+def advertised_name_follows_late(site: Site) -> None:
+    # A start meets the name of the last lease.
+    add_name("late.test", "10.77.0.9")
+    site.connect()
+    site.peer.start()
+    site.late.start("--join", PEER, "--advertise", "late.test")
+    add_name("late.test", LATE, "10.77.0.9")
+    site.expect_member()
+    site.ip("address flush dev eth0", "address add 10.77.0.3/16 dev eth0")
+    site.expect_wait("its advertised name")
+    add_name("late.test", "10.77.0.3", LATE)
+    site.expect_member("10.77.0.3")
 
 
 def run(name: str, site: Site) -> bool:

@@ -106,9 +106,10 @@ fn check_http_address(address: &HttpAddr, all: &[HttpAddr], report: &mut Report)
 
 /// Checks that the APIs are protected, and that no two addresses have the same port.
 fn check_ports(settings: &Settings, report: &mut Report) {
+    let bind = settings.bind.as_ref().and_then(|bind| bind.address());
     // A Unix socket has no port.
     let listeners: &[(&str, Vec<Option<SocketAddr>>, bool)] = &[
-        ("bind", vec![settings.bind.or(default_bind(report))], false),
+        ("bind", vec![bind.or(default_bind(report))], false),
         ("http_addr", settings.http_addr.iter().map(HttpAddr::tcp).collect(), true),
         #[cfg(feature = "catalog")]
         ("dns_listen", settings.dns_listen.iter().copied().map(Some).collect(), false),

@@ -6,6 +6,7 @@
 //! Settings are not read by serde or clap. Both stop at the first error, and each would need its
 //! own definition of a setting. Clap only collects texts.
 
+mod bind;
 mod choices;
 mod consul;
 mod document;

@@ -7,6 +7,7 @@ use swim_cluster::{Node, NodeBuilder, Options};
 use swim_handlers::filter::Handler;
 
 use crate::settings::table::Settings;
+use crate::settings::values::literal_ip;
 
 impl Settings {
     /// Returns the builder of the node, without its transport.
@@ -27,8 +28,8 @@ impl Settings {
         if let Some(name) = &self.name {
             builder = builder.name(name);
         }
-        if let Some(address) = self.bind {
-            builder = builder.bind(address);
+        if let Some(bind) = &self.bind {
+            builder = bind.apply(builder);
         }
         if let Some(name) = &self.advertise {
             builder = builder.advertise_name(name);
@@ -52,6 +53,15 @@ impl Settings {
             builder = builder.data_dir(directory);
         }
         builder
+    }
+
+    /// Returns whether the node stays on loopback by default, as far as that is known without DNS.
+    pub(crate) fn starts_on_loopback(&self) -> bool {
+        let is_local = |seed: &String| {
+            let is_loopback = literal_ip(seed).is_some_and(|ip| ip.is_loopback());
+            is_loopback || seed.starts_with("localhost:") || seed.starts_with("mdns:")
+        };
+        self.bind.is_none() && self.join.iter().all(is_local)
     }
 
     pub(crate) fn options(&self) -> &Options {

@@ -3,6 +3,7 @@
 use swim_cluster::internal::host_name;
 use swim_cluster::{SpawnError, internal};
 
+use crate::settings::bind::Bind;
 use crate::settings::listeners::{self, default_bind};
 use crate::settings::protocol;
 use crate::settings::report::{Place, Report, Severity};
@@ -93,7 +94,7 @@ fn check_networks(settings: &Settings, report: &mut Report) {
     }
     if let Some(address) = advertise {
         check(Severity::Invalid, "advertise", "advertise", address);
-    } else if let Some(address) = bind {
+    } else if let Some(address) = bind.as_ref().and_then(Bind::address) {
         check(Severity::Invalid, "bind", "advertise", &address.to_string());
     } else if let Some(address) = default {
         check(Severity::NeedsFlag, "bind", "advertise", &address.to_string());

@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use swim_admin::address::HttpAddr;
 use swim_cluster::access::Subnet;
-use swim_cluster::internal::DEFAULT_PORT;
 use swim_cluster::kv::Limits;
 
 use crate::agent::logging::{LogFormat, LogLevel};
+use crate::settings::bind::Bind;
 use crate::settings::choices::{Profile, Sealing, SocketMode, TlsMode, TlsNames, Transport};
 use crate::settings::kind::{
     any_text, boolean, choice, count, file, millis, number, path, size, text, time,
@@ -45,11 +45,14 @@ settings! {
             optional(text("NAME", values::name), "that in the data directory, or the host name");
         /// Name of the cluster, 1 to 64 bytes. The agent drops packets of other clusters.
         cluster: String = value(text("NAME", values::cluster), "swim");
-        /// Address on which the agent listens for other members, by UDP and TCP. The default port
-        /// is 7946, and port 0 takes a free one. Without a specific IP, the agent follows the route
-        /// to its seeds until another host has reached it.
-        bind: Option<SocketAddr> =
-            optional(listener(DEFAULT_PORT), "127.0.0.1, or the address that reaches the seeds");
+        /// Address on which the agent listens for other members, by UDP and TCP: an IP address, an
+        /// interface such as eth0, or a network such as 10.8.0.0/24, each with or without :PORT.
+        /// The default port is 7946, and port 0 takes a free one. Set it on a host with several
+        /// networks.
+        bind: Option<Bind> = optional(
+            text("IP|IFACE|NET", Bind::parse),
+            "127.0.0.1, or the address that reaches the seeds"
+        );
         /// Address to which other members send, as behind NAT: an IP address, an interface or a
         /// host name, each with or without :PORT. It does not change where the agent listens.
         advertise: Option<String> = optional(

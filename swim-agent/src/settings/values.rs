@@ -26,13 +26,15 @@ pub(crate) fn cluster(name: &str) -> Result<String, String> {
 
 /// Returns the kind of an address to listen on: that of one host, or a wildcard.
 pub(crate) fn listener(default_port: u16) -> Kind<SocketAddr> {
-    kind::text("IP:PORT", move |text| {
-        let address = ip_port(text, default_port)?;
-        match no_host(address.ip()) {
-            Some(why) if !address.ip().is_unspecified() => Err(why.to_owned()),
-            _ => Ok(address),
-        }
-    })
+    kind::text("IP:PORT", move |text| listen_address(text, default_port))
+}
+
+pub(super) fn listen_address(text: &str, default_port: u16) -> Result<SocketAddr, String> {
+    let address = ip_port(text, default_port)?;
+    match no_host(address.ip()) {
+        Some(why) if !address.ip().is_unspecified() => Err(why.to_owned()),
+        _ => Ok(address),
+    }
 }
 
 /// Parses the address of a DNS server. The resolver cannot use an interface.

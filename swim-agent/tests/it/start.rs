@@ -9,7 +9,7 @@ use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 
 use crate::common::{
-    Agent, Process, TIMEOUT, assert_fails, eventually, make_pipe, run, swim, until,
+    Agent, Process, TIMEOUT, assert_fails, eventually, make_pipe, run, stderr, swim, until,
 };
 use rustix::process::Signal;
 
@@ -61,6 +61,26 @@ fn missing_network_resource_is_not_a_usage_error() {
     // This mistake does not depend on the network.
     let wrong = ["--http-addr", "none", "--advertise", "0.0.0.0"];
     assert_fails(&run(&[&QUIET[..], &wrong].concat()), 2, "'0.0.0.0'");
+}
+
+#[test]
+fn absent_interface_or_network_lists_the_addresses() {
+    for (bind, place) in
+        [("eth73:0", "on the interface \"eth73\""), ("240.1.0.0/16", "in the network 240.1.0.0/16")]
+    {
+        let output = run(&["agent", "--http-addr", "none", "--bind", bind]);
+        assert_fails(&output, 1, &format!("this host has no address {place}; it has "));
+        let checked = run(&["check-config", "/dev/null", "--bind", bind]);
+        assert!(checked.status.success() && stderr(&checked).contains(place), "{checked:?}");
+    }
+}
+
+#[test]
+fn info_names_the_rule_of_the_address() {
+    let agent =
+        Agent::of("a", swim(&["agent", "--bind", "127.0.0.1/32:0", "--http-addr", "127.0.0.1:0"]));
+    let info = agent.ok(&["info"]);
+    assert!(info.contains("is the first usable one, in the network 127.0.0.1/32"), "{info}");
 }
 
 #[test]

@@ -148,6 +148,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
     vec![
         ("name", "name", output::printable(&info.name).into_owned()),
         ("address", "address", info.address.clone()),
+        ("why this address", "address_reason", address_reason(info)),
         ("bound to", "bind_address", info.bind_address.clone()),
         ("HTTP API", "http_address", info.http_address.clone()),
         ("cluster", "cluster", output::printable(&info.cluster).into_owned()),
@@ -218,6 +219,13 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("members missing", "members_missing", missing_members(&info.members_missing)),
         ("accusations", "accusations", accusations),
     ]
+}
+
+fn address_reason(info: &InfoBody) -> String {
+    match info.address_reason.as_str() {
+        "" => "unknown".to_owned(), // An agent of an older release does not report it.
+        reason => output::printable(reason).into_owned(),
+    }
 }
 
 fn receiving(info: &InfoBody) -> String {

@@ -16,7 +16,7 @@ const TIPS: &[(&str, &str, &str)] = &[
     ("swim agent", "-tag -tags -node-meta", "use --meta K=V"),
     ("swim agent", "-role", "use --meta role=ROLE"),
     ("swim agent", "-node -node-name -node-id", "use --name NAME"),
-    ("swim agent", "-iface", "use --advertise IFACE"),
+    ("swim agent", "-iface", "use --bind IFACE"),
     ("swim agent", "-advertise-addr", "use --advertise ADDR"),
     ("swim agent", "-port -serf-lan-port", "use --bind IP:PORT"),
     ("swim agent", "-mdns-iface", "use --discover-interface IFACE"),

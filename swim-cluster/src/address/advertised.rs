@@ -14,37 +14,29 @@ use crate::error::SpawnError;
 /// decides which address is advertised.
 const SEED_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Returns the address to advertise: the configured address, or else the bound one. A wildcard
-/// address is replaced by `chosen`.
-pub(crate) fn choose_address(
+/// Checks an address to advertise. Port 0 stands for the bound port.
+pub(super) fn complete(
+    mut address: SocketAddr,
     bound: SocketAddr,
-    given: Option<SocketAddr>,
-    chosen: Option<IpAddr>,
 ) -> Result<SocketAddr, SpawnError> {
-    let mut address = given.unwrap_or(bound);
     if address.port() == 0 {
         address.set_port(bound.port());
     }
-    let looked_up = given.is_none() && address.ip().is_unspecified();
-    if let Some(why) = no_host(address.ip()).filter(|_| !looked_up) {
-        return Err(SpawnError::Advertise { address, why });
+    match no_host(address.ip()) {
+        Some(why) => Err(SpawnError::Advertise { address, why }),
+        None => Ok(address),
     }
-    if address.ip().is_unspecified() {
-        let none = SpawnError::NoAddress { bound, family: family(bound) };
-        address.set_ip(chosen.ok_or(none)?);
-    }
-    Ok(address)
 }
 
 /// Looks up the seeds to find out from which address they are reached. One on another host is
 /// enough. Multicast needs that address first, so it finds no seeds here.
-pub(crate) async fn look_up_seeds(seeds: &[String], resolver: &Resolver) -> Vec<Lookup> {
+pub(super) async fn look_up_seeds(seeds: &[String], resolver: &Resolver) -> Vec<Lookup> {
     let seeds = seeds.iter().filter(|seed| !seed.starts_with("mdns:")).cloned().collect();
     resolver.resolve_all(seeds, SEED_LOOKUP_TIMEOUT, is_on_other_host).await
 }
 
 /// Parses an IP address with or without a port.
-pub(crate) fn literal(given: &str) -> Option<SocketAddr> {
+pub(super) fn literal(given: &str) -> Option<SocketAddr> {
     let without_port = given.parse::<IpAddr>().ok().map(|ip| (ip, 0).into());
     parse_socket_addr(given).ok().or(without_port)
 }
@@ -59,7 +51,7 @@ fn is_on_other_host(seed: &Lookup) -> bool {
 ///
 /// # Errors
 /// Returns the reason as text if there is none.
-pub(crate) async fn resolve_address(
+pub(super) async fn resolve_address(
     given: &str,
     bound: SocketAddr,
     resolver: &Resolver,
@@ -75,8 +67,9 @@ pub(crate) async fn resolve_address(
         }
     };
     let host = Host::read().map_err(|shortage| shortage.to_string())?;
-    let named = host.addresses.iter().filter(|it| it.interface == name);
-    let mut found: Vec<IpAddr> = named.map(|it| it.ip).collect();
+    let mut named = Vec::from_iter(host.addresses.iter().filter(|it| it.interface == name));
+    named.sort_by_key(|it| it.is_passing);
+    let mut found: Vec<IpAddr> = named.iter().map(|it| it.ip).collect();
     let what = if found.is_empty() { "host" } else { "interface" };
     if found.is_empty() {
         // The port is a placeholder, because a seed needs one.
@@ -85,12 +78,11 @@ pub(crate) async fn resolve_address(
         found = resolved.into_iter().map(|address| address.ip()).collect();
     }
     let (bound, family) = (bound.ip(), family(bound));
-    let fits = |ip: &&IpAddr| bound.is_ipv6() == ip.is_ipv6() || (bound.is_ipv6() && ip.is_ipv4());
-    let usable: Vec<&IpAddr> = found.iter().filter(fits).collect();
-    let best = usable.iter().find(|ip| is_reachable(***ip) && ip.is_ipv6() == bound.is_ipv6());
-    let ip = best.or_else(|| usable.iter().find(|ip| is_reachable(***ip))).or(usable.first());
-    match ip {
-        Some(ip) => Ok((**ip, port).into()),
+    let usable = found.into_iter().filter(|ip| bound.is_ipv6() || ip.is_ipv4());
+    let rank =
+        |ip: &IpAddr| (!is_reachable(*ip), is_reachable(*ip) && ip.is_ipv6() != bound.is_ipv6());
+    match usable.min_by_key(rank) {
+        Some(ip) => Ok((ip, port).into()),
         None => {
             Err(format!("the {what} {name} has no {family} address to match the bound {bound}"))
         }
@@ -98,7 +90,7 @@ pub(crate) async fn resolve_address(
 }
 
 /// Returns the address families that can reach a bound address.
-fn family(bound: SocketAddr) -> &'static str {
+pub(super) fn family(bound: SocketAddr) -> &'static str {
     if bound.is_ipv6() { "IPv6 or IPv4" } else { "IPv4" }
 }
 
@@ -111,38 +103,19 @@ mod tests {
     }
 
     #[test]
-    fn bound_address_is_advertised() {
-        assert_eq!(
-            choose_address(addr("127.0.0.1:7946"), None, None).unwrap(),
-            addr("127.0.0.1:7946")
-        );
-    }
-
-    #[test]
     fn missing_port_is_that_of_the_bound_address() {
-        let given = Some(addr("10.1.2.3:0"));
-        assert_eq!(
-            choose_address(addr("0.0.0.0:7000"), given, None).unwrap(),
-            addr("10.1.2.3:7000")
-        );
+        let completed = |given| complete(addr(given), addr("0.0.0.0:7000")).unwrap();
+        assert_eq!(completed("10.1.2.3:0"), addr("10.1.2.3:7000"));
+        assert_eq!(completed("10.1.2.3:5"), addr("10.1.2.3:5"));
     }
 
     #[test]
-    fn wildcard_is_never_advertised() {
-        let error = choose_address(addr("0.0.0.0:7000"), None, None).unwrap_err();
-        assert!(error.to_string().contains("0.0.0.0:7000"), "{error}");
-        let error = choose_address(addr("0.0.0.0:1"), Some(addr("0.0.0.0:1")), None).unwrap_err();
-        assert!(error.to_string().contains("`advertise`"), "{error}");
-    }
-
-    #[test]
-    fn multicast_and_broadcast_are_never_advertised() {
-        for unusable in ["224.0.0.1:1", "255.255.255.255:1", "[ff02::1]:1", "[::ffff:224.0.0.1]:1"]
+    fn address_of_no_single_host_is_never_advertised() {
+        for unusable in
+            ["0.0.0.0:1", "224.0.0.1:1", "255.255.255.255:1", "[ff02::1]:1", "[::ffff:224.0.0.1]:1"]
         {
-            for (bound, given) in [(unusable, None), ("0.0.0.0:1", Some(addr(unusable)))] {
-                let error = choose_address(addr(bound), given, None).unwrap_err().to_string();
-                assert!(error.contains(unusable) && error.contains("which no host has"), "{error}");
-            }
+            let error = complete(addr(unusable), addr("0.0.0.0:1")).unwrap_err().to_string();
+            assert!(error.contains(unusable) && error.contains("`advertise`"), "{error}");
         }
     }
 

@@ -1,87 +1,342 @@
-//! Chooses the address of a node: at its start, while no other host has reached it, and after a
-//! loss. [`choose`] knows the system only through its arguments.
+//! Chooses the address of a node: at its start, while it is provisional, and after a loss.
+//!
+//! [`choose`] tries the rules of `docs/tasks/joining.md` in their order. Each rule names
+//! candidates, and all share one filter and one rank. The system is known only through [`Host`].
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use swim_node::is_host_name;
 use swim_transport::Shortage;
 
-use crate::access::Subnet;
+use crate::address::facts::{Facts, Scope};
 use crate::address::host::{Address, Host, is_reachable};
-use crate::discovery::{Lookup, Seed};
+use crate::address::status::{Awaited, Rule};
+use crate::discovery::Seed;
 
-/// Destinations whose routes show the outbound address, in addition to the seeds. Documentation
-/// addresses follow the default route, and private ones follow routes to private networks.
-const ROUTE_TARGETS: [IpAddr; 6] = [
-    IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
-    IpAddr::V6(Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, 1)),
-    IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
-    IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)),
-    IpAddr::V4(Ipv4Addr::new(172, 16, 0, 1)),
-    IpAddr::V4(Ipv4Addr::new(192, 168, 0, 1)),
+/// Number of members whose routes are looked up.
+const ROUTED_MEMBERS: usize = 8;
+/// Destinations for a node without peers. Documentation addresses follow the default route, and
+/// private ones follow routes to private networks.
+const ROUTE_TARGETS: [(IpAddr, Rule); 6] = [
+    (IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), Rule::DefaultRoute),
+    (IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)), Rule::Any),
+    (IpAddr::V4(Ipv4Addr::new(172, 16, 0, 1)), Rule::Any),
+    (IpAddr::V4(Ipv4Addr::new(192, 168, 0, 1)), Rule::Any),
+    (IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)), Rule::DefaultRoute),
+    (IpAddr::V6(Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, 1)), Rule::Any),
 ];
 
-/// All that decides the address, other than the host.
-pub(crate) struct Facts<'a> {
-    /// `None` at a start without `bind`.
-    pub(crate) bound: Option<IpAddr>,
-    pub(crate) seeds: &'a [Lookup],
-    pub(crate) occasion: Occasion<'a>,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Choice {
+    /// The best address, which may be the current one.
+    Take(IpAddr, Rule),
+    /// The node wants no other address. At the start, it has none but loopback.
+    Stay,
+    /// The host has no address that the node may take.
+    Wait(Awaited),
 }
 
-pub(crate) enum Occasion<'a> {
-    Start,
-    /// No member on another host has reached the node.
-    Provisional(Provisional<'a>),
-    /// The host has lost the address. The node had these peers.
-    Loss(&'a [SocketAddr]),
+/// Calls [`choose`] for this host, and asks the system only if that is necessary.
+pub(super) fn choose_here(facts: &Facts) -> Result<Choice, Shortage> {
+    if needs_no_network(facts) { Ok(Choice::Stay) } else { choose(facts, &Host::read()?) }
 }
 
-/// The present address of a node, and the limits of a move.
-pub(crate) struct Provisional<'a> {
-    pub(crate) current: IpAddr,
-    /// The address of the start. A node without seeds may return to it even if it is public.
-    pub(crate) first: IpAddr,
-    /// The networks that the address must be in, unless there are none.
-    pub(crate) allow: &'a [Subnet],
-    /// The other live members.
-    pub(crate) live: &'a [SocketAddr],
+fn needs_no_network(facts: &Facts) -> bool {
+    let has_had_loss = facts.lost.is_some() || !facts.former.is_empty();
+    matches!(facts.scope, Scope::Unset) && !has_had_loss && !facts.has_remote_seed()
 }
 
-/// Returns the best address now, which may be the current one.
-pub(crate) fn choose(facts: &Facts<'_>, host: &Host) -> Result<Option<IpAddr>, Shortage> {
-    let has_remote_seed = facts.seeds.iter().any(may_be_elsewhere);
-    let [v4, v6] = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
-    let seeds = known_addresses(facts.seeds, host);
-    match (&facts.occasion, facts.bound) {
-        (_, None) if !has_remote_seed => Ok(None),
-        (_, None) => {
-            for any in [v4, v6] {
-                if let Some(routed) = source_towards_seeds(any, &seeds, host)? {
-                    return Ok(Some(routed));
+fn choose(facts: &Facts, host: &Host) -> Result<Choice, Shortage> {
+    if needs_no_network(facts) {
+        return Ok(Choice::Stay);
+    }
+    let mut rules = Rules::new(facts, host);
+    let all = [
+        Rules::former_address,
+        Rules::route_to_live_seed,
+        Rules::route_to_seed,
+        Rules::own_seed,
+        Rules::route_to_member,
+        Rules::default_route,
+        Rules::any_address,
+    ];
+    for rule in if facts.is_final { &all[..1] } else { &all } {
+        let candidates = rule(&rules)?;
+        if let Some(best) = rules.best(candidates) {
+            return Ok(Choice::Take(best.address.ip, best.rule));
+        }
+    }
+    let usual = if facts.scope.is_named() { Awaited::NamedScope } else { Awaited::Route };
+    Ok(if facts.is_final { Choice::Stay } else { Choice::Wait(rules.awaited.unwrap_or(usual)) })
+}
+
+/// An address of this host that the node could take.
+struct Candidate {
+    address: Address,
+    rule: Rule,
+    /// The seed or member for which the node would take it.
+    peer: Option<IpAddr>,
+    /// Whether a router is on the way to the peer, if that matters.
+    is_far: bool,
+    /// The place of the seed in the settings.
+    position: usize,
+}
+
+impl Candidate {
+    fn new(address: &Address, rule: Rule, peer: Option<IpAddr>) -> Self {
+        Self { address: address.clone(), rule, peer, is_far: false, position: 0 }
+    }
+}
+
+type Candidates = Result<Vec<Candidate>, Shortage>;
+
+/// An address of this host to which a seed leads.
+struct OwnSeed<'a> {
+    position: usize,
+    address: &'a Address,
+    may_be_virtual: bool,
+}
+
+/// The facts, sorted for the rules.
+struct Rules<'a> {
+    facts: &'a Facts,
+    host: &'a Host,
+    /// The seeds on other hosts, each with its position.
+    seeds: Vec<(usize, SocketAddr)>,
+    own_seeds: Vec<OwnSeed<'a>>,
+    /// Some live members on other hosts, and some remembered ones.
+    members: Vec<SocketAddr>,
+    /// Why the first candidate was refused.
+    awaited: Option<Awaited>,
+}
+
+impl<'a> Rules<'a> {
+    fn new(facts: &'a Facts, host: &'a Host) -> Self {
+        let (mut seeds, mut own_seeds) = (Vec::new(), Vec::new());
+        for (position, lookup) in facts.seeds.iter().enumerate() {
+            for seed in lookup.addresses.iter().flatten().filter(|it| !ip_of(it).is_loopback()) {
+                match host.find(ip_of(seed)) {
+                    Some(address) => {
+                        let may_be_virtual = may_be_virtual(&lookup.seed, host);
+                        own_seeds.push(OwnSeed { position, address, may_be_virtual });
+                    }
+                    None => seeds.push((position, *seed)),
                 }
             }
-            outbound_ip(v4, &[], host)
         }
-        (Occasion::Start, Some(bound)) => outbound_ip(bound, &seeds, host),
-        (Occasion::Provisional(_), Some(bound)) if !bound.is_unspecified() && !has_remote_seed => {
-            Ok(None)
+        let remote = |all: &'a [SocketAddr]| {
+            all.iter().copied().filter(|it| !host.has(ip_of(it))).take(ROUTED_MEMBERS)
+        };
+        let mut members = Vec::from_iter(remote(&facts.live));
+        // Without seeds, the first address must not depend on what the data directory has.
+        if facts.has_remote_seed() || facts.lost.is_some() {
+            members.extend(remote(&facts.remembered));
         }
-        (Occasion::Provisional(node), Some(bound)) => {
-            Ok(node.best(bound, node.candidates(bound, facts.seeds, host)?))
+        Self { facts, host, seeds, own_seeds, members, awaited: None }
+    }
+
+    /// The members may have moved to another network since the address was lost.
+    fn former_address(&self) -> Candidates {
+        let seeds = self.seeds.iter().map(|(_, seed)| seed);
+        let peers = if self.members.is_empty() {
+            Vec::from_iter(seeds)
+        } else {
+            Vec::from_iter(&self.members)
+        };
+        let mut found = Vec::new();
+        for (position, former) in self.facts.former.iter().enumerate() {
+            let Some(address) = self.host.find(*former).filter(|it| !it.is_passing) else {
+                continue;
+            };
+            let mut is_useful = peers.is_empty();
+            for peer in &peers {
+                is_useful = is_useful
+                    || address.is_near(ip_of(peer))
+                    || self.sources(peer)?.iter().any(|it| it.ip == address.ip);
+            }
+            if is_useful {
+                found.push(Candidate { position, ..Candidate::new(address, Rule::Former, None) });
+            }
         }
-        // Only a node without peers takes any address. That of a bridge would not reach them.
-        (Occasion::Loss([]), Some(bound)) => outbound_ip(bound, &[], host),
-        (Occasion::Loss(peers), Some(bound)) => source_towards_seeds(bound, peers, host),
+        Ok(found)
+    }
+
+    /// After a loss any member counts, because the seeds may be long gone.
+    fn route_to_live_seed(&self) -> Candidates {
+        let has_lost = self.facts.lost.is_some();
+        let live = self.seeds.iter().filter(|(_, seed)| self.facts.live.contains(seed));
+        let mut found = self.routes(live.map(|(_, seed)| (0, *seed)), Rule::LiveSeed, has_lost)?;
+        if has_lost {
+            found.extend(self.route_to_member()?);
+        }
+        Ok(found)
+    }
+
+    /// A default route also leads to seeds that are gone. So a node that nobody has reached prefers
+    /// a seed in its own network.
+    fn route_to_seed(&self) -> Candidates {
+        self.routes(self.seeds.iter().copied(), Rule::Seed, self.facts.current.is_some())
+    }
+
+    /// A virtual address comes after the host's own on its interface, or has no network.
+    fn own_seed(&self) -> Candidates {
+        let mut found = Vec::new();
+        for &OwnSeed { position, address: seed, may_be_virtual } in &self.own_seeds {
+            let is_main = |it: &Address| {
+                it.index == seed.index && it.ip.is_ipv6() == seed.ip.is_ipv6() && it.has_network()
+            };
+            for address in &self.host.addresses {
+                let is_seed = address.ip == seed.ip;
+                let is_candidate = if may_be_virtual { is_main(address) } else { is_seed };
+                if is_candidate {
+                    let rule = if is_seed { Rule::OwnSeed } else { Rule::BesideSeed(seed.ip) };
+                    found.push(Candidate {
+                        position,
+                        ..Candidate::new(address, rule, Some(seed.ip))
+                    });
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    fn route_to_member(&self) -> Candidates {
+        self.routes(self.members.iter().map(|member| (0, *member)), Rule::Member, true)
+    }
+
+    fn default_route(&self) -> Candidates {
+        let mut found = Vec::new();
+        let targets = ROUTE_TARGETS.into_iter().filter(|(target, _)| self.may_guess(*target));
+        for (position, (target, rule)) in targets.enumerate() {
+            let sources = self.sources(&(target, 9).into())?.into_iter();
+            found.extend(sources.map(|it| Candidate { position, ..self.guess(&it, rule) }));
+        }
+        Ok(found)
+    }
+
+    fn any_address(&self) -> Candidates {
+        let is_named = self.facts.scope.is_named();
+        let all = self.host.addresses.iter().filter(|it| is_named || !it.is_dummy());
+        Ok(all.filter(|it| self.may_guess(it.ip)).map(|it| self.guess(it, Rule::Any)).collect())
+    }
+
+    /// Returns whether the node may take an address of this family that leads to no known peer.
+    /// That of a bridge for containers would reach none.
+    fn may_guess(&self, family: IpAddr) -> bool {
+        let Facts { scope, current, can_wait_for_ipv4, .. } = self.facts;
+        if self.awaited == Some(Awaited::Ipv4) {
+            return false;
+        }
+        if scope.is_named() {
+            return true;
+        }
+        let has_peers = !self.seeds.is_empty() || !self.members.is_empty();
+        let has_waited = current.is_some() && !can_wait_for_ipv4;
+        (current.is_none() || !has_peers) && (family.is_ipv4() || self.prefers_ipv6() || has_waited)
+    }
+
+    /// A seed's name that leads to a public address of this host allows a public one.
+    fn guess(&self, address: &Address, rule: Rule) -> Candidate {
+        let mut seeds = self.own_seeds.iter().map(|seed| seed.address.ip);
+        Candidate::new(address, rule, seeds.find(|seed| is_public(*seed)))
+    }
+
+    fn routes(
+        &self,
+        peers: impl Iterator<Item = (usize, SocketAddr)>,
+        rule: fn(SocketAddr) -> Rule,
+        prefers_near: bool,
+    ) -> Candidates {
+        let mut found = Vec::new();
+        for (position, peer) in peers {
+            let (ip, rule) = (ip_of(&peer), rule(peer));
+            let is_far = prefers_near && !self.host.addresses.iter().any(|it| it.is_near(ip));
+            for address in self.sources(&peer)? {
+                found.push(Candidate { address, rule, peer: Some(ip), is_far, position });
+            }
+        }
+        Ok(found)
+    }
+
+    /// Returns the addresses that lead to a peer.
+    fn sources(&self, peer: &SocketAddr) -> Result<Vec<Address>, Shortage> {
+        let on_link = |index| self.host.addresses.iter().filter(move |it| it.index == index);
+        if let SocketAddr::V6(scoped) = peer
+            && scoped.scope_id() > 0
+        {
+            // The route to a link-local seed has only a link-local source.
+            return Ok(on_link(Some(scoped.scope_id())).cloned().collect());
+        }
+        let mut found = self.host.source_towards(ip_of(peer))?;
+        if let Some(passing) = found.first().filter(|it| it.is_passing).cloned() {
+            // The system prefers temporary addresses. Other hosts know a seed by a lasting one.
+            found.extend(on_link(passing.index).filter(|it| passing.is_near(it.ip)).cloned());
+            let is_seed =
+                |ip| self.own_seeds.iter().any(|it| it.address.ip == ip && !it.may_be_virtual);
+            found.sort_by_key(|it| (!is_seed(it.ip), !it.has_network()));
+        }
+        Ok(found)
+    }
+
+    /// The current address wins a tie, because the addresses of a name come in any order.
+    fn best(&mut self, mut candidates: Vec<Candidate>) -> Option<Candidate> {
+        candidates.retain(|it| self.facts.scope.contains(&it.address));
+        candidates.sort_by_key(|it| {
+            let Address { ip, is_passing, .. } = it.address;
+            let is_other_family = ip.is_ipv6() != self.prefers_ipv6();
+            let is_move = Some(ip) != self.facts.current;
+            (ip.is_loopback(), it.is_far, is_other_family, it.position, is_passing, is_move)
+        });
+        for candidate in candidates {
+            match self.refusal(&candidate) {
+                Some(awaited) => self.awaited = self.awaited.or(Some(awaited)),
+                None => return Some(candidate),
+            }
+        }
+        None
+    }
+
+    /// Returns what the node waits for instead of taking a candidate.
+    fn refusal(&self, candidate: &Candidate) -> Option<Awaited> {
+        let Facts { scope, allow, current, first, lost, .. } = self.facts;
+        let ip = candidate.address.ip;
+        // The default route also matches the peers of a private network that is down.
+        let may_be_public = current.is_none()
+            || scope.is_named()
+            || candidate.rule == Rule::Former
+            || lost.is_some_and(is_public)
+            || candidate.peer.map_or(*first == Some(ip), is_public);
+        if !allow.is_empty() && !allow.iter().any(|network| network.contains(ip)) {
+            Some(Awaited::Allowed(ip))
+        } else if is_public(ip) && !may_be_public {
+            Some(Awaited::Private)
+        } else {
+            (ip.is_ipv6() && self.needs_ipv4()).then_some(Awaited::Ipv4)
+        }
+    }
+
+    fn prefers_ipv6(&self) -> bool {
+        match self.facts.scope {
+            Scope::Wildcard(any) => any.is_ipv6(),
+            _ => self.facts.lost.is_some_and(|lost| lost.is_ipv6()),
+        }
+    }
+
+    fn needs_ipv4(&self) -> bool {
+        let own_seeds = self.own_seeds.iter().map(|seed| seed.address.ip);
+        let mut seeds = self.seeds.iter().map(|(_, seed)| ip_of(seed)).chain(own_seeds);
+        let has_ipv4_seed = seeds.any(|seed| seed.is_ipv4());
+        let mut members = self.members.iter().map(ip_of);
+        match (&self.facts.scope, self.facts.lost) {
+            (Scope::Wildcard(_) | Scope::Network(_), _) => false,
+            (_, Some(lost)) => lost.is_ipv4() && (has_ipv4_seed || members.any(|it| it.is_ipv4())),
+            _ => self.facts.can_wait_for_ipv4 && has_ipv4_seed && members.all(|it| it.is_ipv4()),
+        }
     }
 }
 
-/// Returns false if a seed has only loopback addresses.
-pub(crate) fn may_be_elsewhere(seed: &Lookup) -> bool {
-    match &seed.addresses {
-        Ok(addresses) => addresses.iter().any(|seed| !seed.ip().to_canonical().is_loopback()),
-        Err(_) => true,
-    }
+fn ip_of(address: &SocketAddr) -> IpAddr {
+    address.ip().to_canonical()
 }
 
 /// Returns whether a seed can lead to a virtual address, which moves between hosts. Each name other
@@ -91,186 +346,6 @@ fn may_be_virtual(seed: &str, host: &Host) -> bool {
         Ok(Seed::Address(_) | Seed::Scoped(..)) => false,
         Ok(Seed::Host(name, _)) => !is_host_name(&name, &host.name),
         _ => true,
-    }
-}
-
-/// Returns the addresses of the seeds, as far as this node may advertise them or reach them. An
-/// address that may be virtual is left out if it is on this host now.
-pub(crate) fn known_addresses(seeds: &[Lookup], host: &Host) -> Vec<SocketAddr> {
-    let mut known = Vec::new();
-    for Lookup { seed, addresses, .. } in seeds {
-        let can_move = may_be_virtual(seed, host);
-        let addresses = addresses.iter().flatten();
-        known.extend(addresses.filter(|it| !can_move || !host.has(it.ip().to_canonical())));
-    }
-    known
-}
-
-/// Returns a local address that other hosts can reach, of the family of `bound`. It is the source
-/// address of the route to a seed or to the Internet, or else that of any interface.
-fn outbound_ip(
-    bound: IpAddr,
-    seeds: &[SocketAddr],
-    host: &Host,
-) -> Result<Option<IpAddr>, Shortage> {
-    if let Some(source) = source_towards_seeds(bound, seeds, host)? {
-        return Ok(Some(source));
-    }
-    // A socket on `[::]` usually carries IPv4 too.
-    let targets = ROUTE_TARGETS.into_iter().filter(|it| it.is_ipv4() || bound.is_ipv6());
-    if let Some(routed) = first_source(targets.collect(), host)? {
-        return Ok(Some(routed));
-    }
-    Ok(best_for(bound, host.addresses.iter().filter(|it| !it.is_dummy())))
-}
-
-/// Returns the source address of the route to the first seed on another host. If there is none, a
-/// seed on this host is the address that the other members use for this node.
-fn source_towards_seeds(
-    bound: IpAddr,
-    seeds: &[SocketAddr],
-    host: &Host,
-) -> Result<Option<IpAddr>, Shortage> {
-    if let Some(source) = seeds.iter().find_map(|seed| source_on_link(bound, seed, host)) {
-        return Ok(Some(source));
-    }
-    let mut ips: Vec<IpAddr> = seeds.iter().map(|seed| seed.ip().to_canonical()).collect();
-    ips.retain(|ip| bound.is_ipv6() || ip.is_ipv4());
-    ips.sort_by_key(|ip| ip.is_ipv6() != bound.is_ipv6());
-    let (here, elsewhere): (Vec<_>, _) = ips.into_iter().partition(|ip| host.has(*ip));
-    Ok(first_source(elsewhere, host)?.or_else(|| here.into_iter().find(|ip| is_reachable(*ip))))
-}
-
-/// Returns the first source address of the routes to `destinations` that other hosts may reach.
-fn first_source(destinations: Vec<IpAddr>, host: &Host) -> Result<Option<IpAddr>, Shortage> {
-    for destination in destinations {
-        if let Some(source) = (host.route)(destination)?.filter(|ip| is_reachable(*ip)) {
-            return Ok(Some(source));
-        }
-    }
-    Ok(None)
-}
-
-/// Returns an address of the interface that leads to a link-local seed. The route to the seed has
-/// only a link-local source.
-fn source_on_link(bound: IpAddr, seed: &SocketAddr, host: &Host) -> Option<IpAddr> {
-    let SocketAddr::V6(seed) = seed else { return None };
-    let is_on_link = |it: &&Address| seed.scope_id() > 0 && it.index == Some(seed.scope_id());
-    best_for(bound, host.addresses.iter().filter(is_on_link))
-}
-
-/// Returns the first address that other hosts may reach, of the family of `bound` if possible.
-fn best_for<'a>(bound: IpAddr, addresses: impl Iterator<Item = &'a Address>) -> Option<IpAddr> {
-    let ips = addresses.map(|it| it.ip);
-    let usable = ips.filter(|ip| is_reachable(*ip) && (bound.is_ipv6() || ip.is_ipv4()));
-    usable.min_by_key(|ip| ip.is_ipv6() != bound.is_ipv6())
-}
-
-/// The reason for taking an address, the best one first. Numbers are positions of seeds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Reason {
-    /// It is the source of the route to a seed that is a live member.
-    LiveSeed,
-    /// It is in the network of a seed. A default route also leads to seeds that are gone.
-    NearSeed(usize),
-    /// It is the source of the route to another seed.
-    Seed(usize),
-    /// A seed leads to this host.
-    OwnSeed(usize),
-    /// It is the source of the route to a live member.
-    Member,
-    /// A start without known seeds takes it.
-    Outbound,
-}
-
-/// An address of this host that the node could take.
-#[derive(Debug, Clone, Copy)]
-struct Candidate {
-    ip: IpAddr,
-    reason: Reason,
-    /// The seed for which the node would take it.
-    seed: Option<IpAddr>,
-}
-
-impl Provisional<'_> {
-    fn candidates(
-        &self,
-        bound: IpAddr,
-        seeds: &[Lookup],
-        host: &Host,
-    ) -> Result<Vec<Candidate>, Shortage> {
-        let source = |to: &SocketAddr| match to {
-            SocketAddr::V6(scoped) if scoped.scope_id() > 0 => Ok(source_on_link(bound, to, host)),
-            _ => (host.route)(to.ip().to_canonical()),
-        };
-        let mut found = Vec::new();
-        let mut add = |ip: Option<IpAddr>, reason, seed| {
-            found.extend(ip.map(|ip| Candidate { ip, reason, seed }));
-        };
-        for (position, lookup) in seeds.iter().enumerate() {
-            for address in lookup.addresses.iter().flatten() {
-                let ip = address.ip().to_canonical();
-                match host.find(ip) {
-                    _ if ip.is_loopback() => {}
-                    None if self.live.contains(address) => {
-                        add(source(address)?, Reason::LiveSeed, Some(ip));
-                    }
-                    None if host.addresses.iter().any(|it| it.is_near(ip)) => {
-                        add(source(address)?, Reason::NearSeed(position), Some(ip));
-                    }
-                    None => add(source(address)?, Reason::Seed(position), Some(ip)),
-                    Some(shared) if may_be_virtual(&lookup.seed, host) => {
-                        add(self.main_ip(shared, host), Reason::OwnSeed(position), Some(ip));
-                        add(outbound_ip(ip, &[], host)?, Reason::Outbound, Some(ip));
-                    }
-                    Some(_) => add(Some(ip), Reason::OwnSeed(position), Some(ip)),
-                }
-            }
-        }
-        if let Some(member) = self.live.iter().find(|it| !host.has(it.ip())) {
-            add(source(member)?, Reason::Member, None);
-        }
-        if !seeds.iter().any(may_be_elsewhere) {
-            add(outbound_ip(bound, &[], host)?, Reason::Outbound, None);
-        }
-        Ok(found)
-    }
-
-    /// Returns the host's own address on the interface of an address that may be virtual. Virtual
-    /// addresses come after that one, or have no network.
-    fn main_ip(&self, shared: &Address, host: &Host) -> Option<IpAddr> {
-        let is_main = |it: &&Address| {
-            it.index == shared.index && it.ip.is_ipv6() == shared.ip.is_ipv6() && it.has_network()
-        };
-        let ips = host.addresses.iter().filter(is_main).map(|it| it.ip);
-        ips.filter(|ip| is_reachable(*ip)).min_by_key(|ip| *ip != self.current)
-    }
-
-    /// Ranks like a start: remote seeds first, then by family, then in the order of the seeds. The
-    /// current address wins a tie, because the addresses of a name come in any order.
-    fn best(&self, bound: IpAddr, candidates: Vec<Candidate>) -> Option<IpAddr> {
-        let prefers_v6 = bound.is_unspecified() && bound.is_ipv6();
-        let rank = |it: &Candidate| {
-            let (kind, position) = match it.reason {
-                Reason::NearSeed(position) => (Reason::NearSeed(0), position),
-                Reason::Seed(position) => (Reason::Seed(0), position),
-                Reason::OwnSeed(position) => (Reason::OwnSeed(0), position),
-                reason => (reason, 0),
-            };
-            (kind, it.ip.is_ipv6() != prefers_v6, position, it.ip != self.current)
-        };
-        let usable = candidates.into_iter().filter(|it| self.can_take(bound, it));
-        usable.min_by_key(rank).map(|it| it.ip)
-    }
-
-    /// A move never exposes the node to the Internet unless a seed is there: the default route also
-    /// matches the seeds of a private network that is still down.
-    fn can_take(&self, bound: IpAddr, &Candidate { ip, seed, .. }: &Candidate) -> bool {
-        let needs_v4 = bound.is_unspecified() && bound.is_ipv4();
-        is_reachable(ip)
-            && (ip.is_ipv4() || !needs_v4)
-            && (!is_public(ip) || seed.map_or(ip == self.first, is_public))
-            && (self.allow.is_empty() || self.allow.iter().any(|network| network.contains(ip)))
     }
 }
 

@@ -1,10 +1,16 @@
 //! The node's own address.
 //!
-//! [`choice`] has all rules, and is pure. [`host`] has the only calls of the system. [`watch`]
-//! decides when to choose again.
+//! [`choice`] has all rules, and is pure. It decides from the [`facts`] of the node and from the
+//! [`host`], which has the only calls of the system. [`start`] makes the first choice, and
+//! [`watch`] decides when to choose again. [`mover`] binds and advertises the new address, and
+//! [`status`] has the words for the result.
 
-pub(crate) mod advertised;
-pub(crate) mod choice;
+mod advertised;
+mod choice;
+pub(crate) mod facts;
 pub(crate) mod host;
+pub(crate) mod mover;
 mod network_changes;
+pub(crate) mod start;
+pub(crate) mod status;
 pub(crate) mod watch;

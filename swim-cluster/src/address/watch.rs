@@ -1,7 +1,8 @@
-//! Notices when the host loses the address of the node, and finds a new one if the node may choose.
+//! Decides when a node chooses its address again, and notices when the host loses it.
 //!
 //! An address that the node has chosen is provisional until a member on another host has reached it
-//! there. Until then the node follows the route to its seeds, and afterwards only a loss moves it.
+//! there. Until then the node chooses at each check. A final address changes only by a loss, which
+//! makes it provisional again, or by the return of a former one.
 //!
 //! Only an address that the host had at the start is watched. An advertised address may belong to a
 //! NAT gateway. While the process is short of sockets, the last result holds.
@@ -13,65 +14,87 @@ use swim_transport::Shortage;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::Members;
-use crate::access::Subnet;
-use crate::address::advertised;
-use crate::address::choice::{self, Facts, Occasion, Provisional, may_be_elsewhere};
-use crate::address::host::{Host, has_address};
+use crate::address::advertised::{self, look_up_seeds};
+use crate::address::choice::{Choice, choose_here};
+use crate::address::facts::{Facts, IPV4_WAIT, may_be_elsewhere};
+use crate::address::host::has_address;
+use crate::address::mover::{LOG_TARGET, Mover};
 use crate::address::network_changes::NetworkChanges;
-use crate::discovery::announcement::Discovery;
-use crate::discovery::{Announcement, Lookup, Resolver};
+use crate::address::start::FirstChoice;
+use crate::address::status::{Awaited, Rule, Status};
+use crate::discovery::Lookup;
 use crate::driver::input::{AddressChange, Input};
-use crate::driver::rebind::Rebind;
+use crate::{MemberState, Members};
 
-const LOG_TARGET: &str = "swim_cluster::driver::address_watch";
 /// Pause between two checks. A member must be back within the tolerated pause.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// Pause between two checks while the kernel reports no change. They show a shortage of sockets
-/// before other work fails.
+/// Pause between two checks while nothing changes. They show a shortage of sockets before other
+/// work fails.
 const QUIET_INTERVAL: Duration = Duration::from_secs(5);
-/// Pause between two lookups of the seeds, while no member has a route.
+/// Pause between two lookups of the seeds or of the advertised name.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(3);
-/// Number of members whose routes show the new address.
-const ROUTED_MEMBERS: usize = 8;
+/// Time after the start or a loss in which the network is expected to change. The first address
+/// after a loss may be that of another interface, so it stays provisional for this time.
+const SETTLING_TIME: Duration = Duration::from_secs(30);
+/// Most addresses to which a node would return, and most members that it remembers after a loss.
+const MAX_FORMER: usize = 8;
+const MAX_REMEMBERED: usize = 64;
 
-/// The addresses of a node, and the settings from which it has chosen them.
+/// The address of a node, and the facts from which it was chosen.
 pub(crate) struct AddressWatch {
-    pub(crate) bound: SocketAddr,
-    pub(crate) advertised: SocketAddr,
-    pub(crate) is_bind_given: bool,
-    pub(crate) advertise: Option<String>,
-    pub(crate) seeds: watch::Receiver<Vec<String>>,
-    /// The lookups from which the first address was chosen.
-    pub(crate) found_seeds: Vec<Lookup>,
-    pub(crate) allow: Vec<Subnet>,
-    pub(crate) resolver: Resolver,
-    pub(crate) discovery: Discovery,
-    pub(crate) rebind: Rebind,
+    mover: Mover,
+    is_bind_given: bool,
+    advertise: Option<String>,
+    seeds: watch::Receiver<Vec<String>>,
+    facts: Facts,
+    /// As the driver knows it.
+    status: Status,
     /// Without the I/O of the runtime, the node cannot wait for reports of the kernel.
-    pub(crate) has_io: bool,
+    has_io: bool,
 }
 
-/// The results of the checks of an address so far.
+/// The results of the checks so far, and the channels to the driver.
 struct Findings {
-    /// The addresses of the seeds, while the address of the node is provisional.
+    /// The addresses of the seeds, until the node has a final address for the first time.
     followed_seeds: Option<watch::Receiver<Vec<Lookup>>>,
-    first_ip: IpAddr,
+    members: watch::Receiver<Members>,
+    to: mpsc::Sender<Input>,
+    /// The start or the last loss.
+    since: Instant,
     /// Whether a check has ever found the address on this host.
     was_local: bool,
     is_lost: bool,
-    /// Set from the first loss on. The node then follows the route to these peers, because the
-    /// first new address may be that of another interface.
-    peers: Option<Vec<SocketAddr>>,
     last_lookup: Instant,
     /// Why the node could not move the last time.
     last_error: String,
 }
 
 impl Findings {
-    /// Returns whether only a change of the host's network can give a check another result.
-    fn is_settled(&self) -> bool {
-        !self.is_lost && self.followed_seeds.is_none() && self.peers.is_none()
+    async fn send(&self, change: AddressChange) {
+        // An error means that the driver has ended, and this task ends with it.
+        let _ = self.to.send(Input::Address(change.into())).await;
+    }
+
+    /// Returns true if a lookup is due, which then counts as done.
+    fn take_lookup(&mut self) -> bool {
+        let is_due = self.last_lookup.elapsed() >= LOOKUP_INTERVAL;
+        if is_due {
+            self.last_lookup = Instant::now();
+        }
+        is_due
+    }
+
+    /// Waits for other seeds or members, while they can change the first address.
+    async fn peers_changed(&mut self) {
+        if let Some(seeds) = &mut self.followed_seeds {
+            tokio::select! {
+                biased;
+                Ok(()) = seeds.changed() => return,
+                Ok(()) = self.members.changed() => return,
+                else => {}
+            }
+        }
+        std::future::pending().await
     }
 }
 
@@ -86,28 +109,44 @@ async fn skip_checks_until(change: impl Future<Output = ()>) {
 }
 
 impl AddressWatch {
-    /// Returns the address that the host must have.
-    fn watched(&self) -> SocketAddr {
-        if self.bound.ip().is_unspecified() { self.advertised } else { self.bound }
+    pub(crate) fn new(
+        first: FirstChoice,
+        mover: Mover,
+        seeds: watch::Receiver<Vec<String>>,
+        has_io: bool,
+    ) -> Self {
+        let status = first.status();
+        let FirstChoice { mut facts, advertise, is_bind_given, .. } = first;
+        facts.first = Some(mover.watched().ip());
+        facts.is_final = mover.bound.ip().is_unspecified() && advertise.is_some();
+        let mut watch = Self { mover, is_bind_given, advertise, seeds, facts, status, has_io };
+        watch.facts.is_final |= !watch.can_move();
+        watch
     }
 
     /// Returns false if the address is fixed, or is none of the host's.
     pub(crate) fn is_needed(&self) -> bool {
-        let ip = self.watched().ip();
-        self.starts_provisional()
-            || (!ip.to_canonical().is_loopback() && has_address(ip) != Ok(false))
+        let ip = self.mover.watched().ip();
+        !self.facts.is_final || (!ip.to_canonical().is_loopback() && has_address(ip) != Ok(false))
     }
 
-    /// Returns whether the node has chosen the watched address itself.
-    pub(crate) fn starts_provisional(&self) -> bool {
-        self.can_move() && !(self.bound.ip().is_unspecified() && self.advertise.is_some())
+    /// Returns the lookups of the start, if the first address is provisional.
+    pub(crate) fn seeds_to_follow(&self) -> Option<Vec<Lookup>> {
+        (!self.facts.is_final).then(|| self.facts.seeds.clone())
     }
 
     /// Returns false if the user has named the watched address.
     fn can_move(&self) -> bool {
         let literal = self.advertise.as_deref().and_then(advertised::literal);
-        let is_advertised = literal.is_some_and(|it| it.ip() == self.watched().ip());
-        !is_advertised && (!self.is_bind_given || self.bound.ip().is_unspecified())
+        let is_advertised = literal.is_some_and(|it| it.ip() == self.mover.watched().ip());
+        !is_advertised && (!self.is_bind_given || self.mover.bound.ip().is_unspecified())
+    }
+
+    /// Returns the latest lookups, without those of seeds that have been removed since.
+    fn configured(&self, lookups: &mut watch::Receiver<Vec<Lookup>>) -> Vec<Lookup> {
+        let mut lookups = lookups.borrow_and_update().clone();
+        lookups.retain(|it| self.seeds.borrow().contains(&it.seed));
+        lookups
     }
 
     /// Reports the changes of the address to the driver. Runs as long as the driver.
@@ -119,214 +158,260 @@ impl AddressWatch {
     ) {
         let mut found = Findings {
             followed_seeds,
-            first_ip: self.watched().ip(),
-            was_local: has_address(self.watched().ip()) == Ok(true),
+            members,
+            to,
+            since: Instant::now(),
+            was_local: has_address(self.mover.watched().ip()) == Ok(true),
             is_lost: false,
-            peers: None,
             last_lookup: Instant::now(),
             last_error: String::new(),
         };
         let mut changes = NetworkChanges::default();
-        let mut is_settled = false;
+        let mut is_quiet = false;
         loop {
-            // No check can move a node from loopback before it has a remote seed.
-            if self.bound.ip().is_loopback()
+            // No check can move such a node before it has a remote seed.
+            if self.status.rule == Rule::NoRemoteSeed
+                && self.mover.bound.ip().is_loopback()
                 && let Some(seeds) = &mut found.followed_seeds
-                && seeds.wait_for(|seeds| seeds.iter().any(may_be_elsewhere)).await.is_err()
             {
-                return;
+                while !self.configured(seeds).iter().any(may_be_elsewhere) {
+                    if seeds.changed().await.is_err() {
+                        return;
+                    }
+                }
+                is_quiet = false;
             }
-            if is_settled && self.has_io {
-                skip_checks_until(changes.next()).await;
+            if is_quiet && self.has_io {
+                skip_checks_until(async {
+                    tokio::select! {
+                        biased;
+                        () = changes.next() => {}
+                        () = found.peers_changed() => {}
+                    }
+                })
+                .await;
             } else {
                 sleep(INTERVAL).await;
             }
-            let checked = self.check(&mut found, &members, &to).await;
-            is_settled = checked.is_ok() && found.is_settled();
+            let checked = self.check(&mut found).await;
+            let is_settling = !self.facts.is_final && found.since.elapsed() < SETTLING_TIME;
+            is_quiet = checked.is_ok() && !found.is_lost && !is_settling;
             if let Err(shortage) = checked {
-                self.resolver.shortages.note(shortage);
+                self.mover.resolver.shortages.note(shortage);
             }
         }
     }
 
-    async fn check(
-        &mut self,
-        found: &mut Findings,
-        members: &watch::Receiver<Members>,
-        to: &mpsc::Sender<Input>,
-    ) -> Result<(), Shortage> {
-        let watched = self.watched();
-        let is_local = has_address(watched.ip())?;
-        found.was_local |= is_local;
-        if found.was_local && found.is_lost == is_local {
-            found.is_lost = !is_local;
-            self.log_turn(found.is_lost);
-            let change = AddressChange::Lost(found.is_lost.then_some(watched));
-            // An error means that the driver has ended, and this task ends with it.
-            let _ = to.send(Input::Address(change.into())).await;
-            if found.is_lost {
-                found.peers = None;
-            }
+    async fn check(&mut self, found: &mut Findings) -> Result<(), Shortage> {
+        self.check_loss(found).await?;
+        if !self.facts.is_final && (!self.can_move() || self.is_proved(found).await?) {
+            let watched = self.mover.watched();
+            tracing::debug!(target: LOG_TARGET, "the address {watched} is no longer provisional");
+            self.make_final(found);
         }
-        if found.is_lost && found.peers.is_none() && self.can_move() {
-            let members = members.borrow().clone();
-            found.peers = Some(self.peers(&members).await?);
-        }
-        let routed = match self.choose_provisional(found, members, to).await? {
-            Some(ip) => Some(ip),
-            None if found.peers.is_some() => self.route_after_loss(found).await?,
-            None => return Ok(()),
+        let may_return = self.can_move() && !self.facts.former.is_empty();
+        let choice = if !self.facts.is_final || may_return {
+            self.choose(found).await?
+        } else {
+            Choice::Stay
         };
-        match self.follow(routed, found.is_lost).await {
-            Ok(Some(change)) => {
-                found.is_lost = false;
-                let _ = to.send(Input::Address(change.into())).await;
-            }
-            Err(why) if why != found.last_error => {
-                tracing::warn!(target: LOG_TARGET, "cannot move to the new address of this host: {why}");
-                found.last_error = why;
-            }
-            _ => {}
+
+        let (mut rule, mut awaited) = (self.status.rule, None);
+        match choice {
+            Choice::Wait(missing) => awaited = Some(missing),
+            Choice::Stay if rule == Rule::NothingElse => rule = Rule::NoRemoteSeed,
+            Choice::Stay | Choice::Take(..) => {}
         }
+        let before = self.mover.watched().ip();
+        match self.follow(choice, found).await {
+            Ok(None) => {}
+            Ok(Some(change)) => {
+                found.send(change).await;
+                (found.is_lost, awaited) = (false, None);
+                self.handle_return(found);
+                if let Choice::Take(ip, chosen_by) = choice
+                    && ip != before
+                    && rule != Rule::Given
+                {
+                    rule = chosen_by;
+                }
+            }
+            Err((missing, why)) => {
+                awaited = Some(missing);
+                if why != found.last_error {
+                    tracing::warn!(
+                        target: LOG_TARGET,
+                        "cannot move to the new address of this host: {why}"
+                    );
+                    found.last_error = why;
+                }
+            }
+        }
+        self.report(rule, awaited, found).await;
         Ok(())
     }
 
-    /// Returns the best address while that of the node is provisional, and ends that state.
-    async fn choose_provisional(
-        &self,
-        found: &mut Findings,
-        members: &watch::Receiver<Members>,
-        to: &mpsc::Sender<Input>,
-    ) -> Result<Option<IpAddr>, Shortage> {
-        let Some(seeds) = &found.followed_seeds else { return Ok(None) };
-        let seeds = seeds.borrow().clone();
-        let is_final = !self.can_move() || self.ask_if_reached(to).await?;
-        let members = members.borrow().clone();
-        if is_final {
-            tracing::debug!(target: LOG_TARGET, "the address {} is no longer provisional", self.watched());
-            if found.peers.is_some() {
-                // The peers from the time of a loss could lead back to a former address.
-                found.peers = Some(self.peers(&members).await?).filter(|_| self.can_move());
-            }
-            found.followed_seeds = None;
-            return Ok(None);
+    /// Notices that the host has lost the address, or has it again.
+    async fn check_loss(&mut self, found: &mut Findings) -> Result<(), Shortage> {
+        let watched = self.mover.watched();
+        let (ip, is_local) = (watched.ip(), has_address(watched.ip())?);
+        found.was_local |= is_local;
+        if !found.was_local || found.is_lost != is_local {
+            return Ok(());
         }
-        let others = members.views().live().filter(|it| it.name() != members.local().name);
-        let others: Vec<_> = others.map(|member| member.address()).collect();
-        // Other members check only the advertised address.
-        let allow = if self.advertise.is_some() { &[][..] } else { &self.allow };
-        let (current, first) = (self.watched().ip(), found.first_ip);
-        self.choose(
-            &seeds,
-            Occasion::Provisional(Provisional { current, first, allow, live: &others }),
-        )
-    }
-
-    fn choose(&self, seeds: &[Lookup], occasion: Occasion<'_>) -> Result<Option<IpAddr>, Shortage> {
-        choice::choose(&Facts { bound: Some(self.bound.ip()), seeds, occasion }, &Host::read()?)
-    }
-
-    /// Returns whether a member on another host has reached the node since the last call.
-    async fn ask_if_reached(&self, to: &mpsc::Sender<Input>) -> Result<bool, Shortage> {
-        let (reply, member) = oneshot::channel();
-        let _ = to.send(Input::ReachedBy(reply)).await;
-        let Ok(Some(member)) = member.await else { return Ok(false) };
-        // A member that reaches a loopback address is on this host, whatever it advertises.
-        Ok(!self.advertised.ip().is_loopback() && !has_address(member.ip())?)
-    }
-
-    /// Returns the source address of the route to the peers from the time of the last loss.
-    async fn route_after_loss(&self, found: &mut Findings) -> Result<Option<IpAddr>, Shortage> {
-        let Some(peers) = &mut found.peers else { return Ok(None) };
-        let mut routed = self.choose(&[], Occasion::Loss(peers))?;
-        if found.is_lost && routed.is_none() && found.last_lookup.elapsed() >= LOOKUP_INTERVAL {
-            // The members may have moved to another network too.
-            found.last_lookup = Instant::now();
-            let seeds = self.seed_addresses().await?;
-            routed = self.choose(&[], Occasion::Loss(&seeds))?;
-            if routed.is_some() {
-                *peers = seeds;
-            }
-        }
-        Ok(routed)
-    }
-
-    fn log_turn(&self, is_lost: bool) {
-        let ip = self.watched().ip();
-        if !is_lost {
+        found.is_lost = !is_local;
+        if is_local {
             tracing::info!(target: LOG_TARGET, "this host has the address {ip} again");
+            self.handle_return(found);
         } else if self.can_move() {
-            tracing::warn!(target: LOG_TARGET, "this host has lost the address {ip}: looking for a new one");
+            tracing::warn!(
+                target: LOG_TARGET,
+                "this host has lost the address {ip}: looking for a new one"
+            );
+            self.handle_loss(found);
         } else {
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
+                target: LOG_TARGET,
                 setting = "bind,advertise",
                 "this host has lost the bound address {ip}: this agent sends nothing until it \
                  returns"
             );
         }
+        found.send(AddressChange::Lost(found.is_lost.then_some(watched))).await;
+        Ok(())
     }
 
-    /// Returns addresses of some other members, or else those of the seeds. Names may not resolve
-    /// while the host has no address.
-    async fn peers(&self, members: &Members) -> Result<Vec<SocketAddr>, Shortage> {
-        let others = members.views().iter().filter(|member| member.name() != members.local().name);
-        let peers: Vec<_> = others.map(|member| member.address()).take(ROUTED_MEMBERS).collect();
-        if peers.is_empty() { self.seed_addresses().await } else { Ok(peers) }
+    /// The members from before could lead back to an address that the present ones have left.
+    fn make_final(&mut self, found: &mut Findings) {
+        (self.facts.is_final, self.facts.lost) = (true, None);
+        (self.facts.remembered, found.followed_seeds) = (Vec::new(), None);
     }
 
-    async fn seed_addresses(&self) -> Result<Vec<SocketAddr>, Shortage> {
-        let seeds = self.seeds.borrow().clone();
-        let seeds = advertised::look_up_seeds(&seeds, &self.resolver).await;
-        Ok(choice::known_addresses(&seeds, &Host::read()?))
+    fn handle_loss(&mut self, found: &mut Findings) {
+        let (facts, ip) = (&mut self.facts, self.mover.watched().ip());
+        if facts.is_final {
+            if facts.former.len() == MAX_FORMER {
+                facts.former.remove(0);
+            }
+            facts.former.push(ip);
+        }
+        facts.lost.get_or_insert(ip);
+        (facts.is_final, found.since) = (false, Instant::now());
     }
 
-    /// Moves to the address that the node would choose now, if that is another one. `routed` is the
-    /// source address of the route to the peers.
+    /// If the node is back at a lost address, all is as before the loss.
+    fn handle_return(&mut self, found: &mut Findings) {
+        let (facts, ip) = (&mut self.facts, self.mover.watched().ip());
+        if let Some(position) = facts.former.iter().position(|former| *former == ip) {
+            facts.former.truncate(position);
+            self.make_final(found);
+        } else if facts.lost == Some(ip) {
+            facts.lost = None;
+        }
+    }
+
+    /// Returns whether a member on another host has reached the provisional address.
+    async fn is_proved(&self, found: &Findings) -> Result<bool, Shortage> {
+        if found.is_lost || self.facts.lost.is_some() && found.since.elapsed() < SETTLING_TIME {
+            return Ok(false);
+        }
+        let (reply, member) = oneshot::channel();
+        let _ = found.to.send(Input::ReachedBy(reply)).await;
+        let Ok(Some(member)) = member.await else { return Ok(false) };
+        // A member that reaches a loopback address is on this host, whatever it advertises.
+        Ok(!self.mover.advertised.ip().is_loopback() && !has_address(member.ip())?)
+    }
+
+    /// Brings the facts up to date, and chooses.
+    async fn choose(&mut self, found: &mut Findings) -> Result<Choice, Shortage> {
+        if self.facts.is_final && !has_any(&self.facts.former)? {
+            return Ok(Choice::Stay);
+        }
+        if let Some(seeds) = &mut found.followed_seeds {
+            self.facts.seeds = self.configured(seeds);
+        }
+        let facts = &mut self.facts;
+        facts.current = Some(self.mover.watched().ip());
+        facts.can_wait_for_ipv4 &= found.since.elapsed() < IPV4_WAIT;
+        let members = found.members.borrow_and_update().clone();
+        facts.live = others(&members, |state| state.is_live()).collect();
+        if facts.lost.is_some() {
+            let dead = others(&members, |state| state == MemberState::Dead);
+            let known = Vec::from_iter(facts.live.iter().copied().chain(dead).take(MAX_REMEMBERED));
+            if !known.is_empty() {
+                facts.remembered = known;
+            }
+        }
+        let choice = choose_here(facts)?;
+        if found.is_lost && matches!(choice, Choice::Wait(_)) && found.take_lookup() {
+            // The members may have moved to another network too.
+            let seeds = self.seeds.borrow().clone();
+            facts.seeds = look_up_seeds(&seeds, &self.mover.resolver).await;
+            return choose_here(facts);
+        }
+        Ok(choice)
+    }
+
+    /// Moves to the chosen address, if that is another one.
     async fn follow(
         &mut self,
-        routed: Option<IpAddr>,
-        is_lost: bool,
-    ) -> Result<Option<AddressChange>, String> {
-        let mut bound = self.bound;
-        if !bound.ip().is_unspecified() {
-            let Some(ip) = routed else { return Ok(None) };
-            bound.set_ip(ip);
-        }
-        let ip = match &self.advertise {
-            Some(_) if !is_lost && bound == self.bound => return Ok(None),
-            Some(given) => Some(self.resolve(given, bound).await?),
-            None => routed,
+        choice: Choice,
+        found: &mut Findings,
+    ) -> Result<Option<AddressChange>, (Awaited, String)> {
+        let mover = &mut self.mover;
+        let chosen = if let Choice::Take(ip, _) = choice { Some(ip) } else { None };
+        let bound = chosen.map_or(mover.bound, |ip| mover.bound_at(ip));
+        let is_wildcard = bound.ip().is_unspecified();
+        let advertised = match (&self.advertise, chosen) {
+            (None, chosen) => chosen,
+            (Some(_), _) if self.facts.is_final && bound == mover.bound => None,
+            (Some(given), _) if bound != mover.bound || found.is_lost && is_wildcard => {
+                Some(mover.resolve(given, bound).await?)
+            }
+            // A name may follow a new lease late. Any other result may be that of a NAT gateway.
+            (Some(given), Some(ip))
+                if ip != mover.advertised.ip() && !is_wildcard && found.take_lookup() =>
+            {
+                mover.resolve(given, bound).await.ok().filter(|named| *named == ip)
+            }
+            (Some(_), _) => None,
         };
-        let Some(ip) = ip else { return Ok(None) };
-        let advertised = SocketAddr::new(ip, self.advertised.port());
-        if (bound, advertised) == (self.bound, self.advertised) {
-            return Ok(None);
+        match advertised {
+            Some(advertised) => mover.move_to(bound, advertised).await,
+            None => Ok(None),
         }
-        let mut transport = None;
-        if bound != self.bound {
-            transport = Some((self.rebind)(bound).await.map_err(|error| error.to_string())?);
-        }
-        if advertised == self.advertised {
-            tracing::warn!(target: LOG_TARGET, "this agent has moved from {} to {bound}", self.bound);
-        } else {
-            tracing::warn!(target: LOG_TARGET, "this agent has moved from {} to {advertised}", self.advertised);
-        }
-        (self.bound, self.advertised) = (bound, advertised);
-        Ok(Some(AddressChange::Moved { advertised, transport, announcement: self.announce() }))
     }
 
-    async fn resolve(&self, given: &str, bound: SocketAddr) -> Result<IpAddr, String> {
-        let ip = advertised::resolve_address(given, bound, &self.resolver).await?.ip();
-        if bound.ip().is_unspecified() && !has_address(ip).map_err(|it| it.to_string())? {
-            return Err(format!("{given} still leads to {ip}"));
+    /// Passes a new status to the driver. A node with a usable address waits for nothing.
+    async fn report(&mut self, mut rule: Rule, awaited: Option<Awaited>, found: &Findings) {
+        if rule == Rule::NoRemoteSeed && awaited.is_some() {
+            rule = Rule::NothingElse;
         }
-        Ok(ip)
+        let awaited = awaited.filter(|_| found.is_lost || rule == Rule::NothingElse);
+        if (rule, awaited) == (self.status.rule, self.status.awaited) {
+            return;
+        }
+        // A loss and a failed move have their own lines.
+        if let Some(awaited @ (Awaited::Ipv4 | Awaited::Allowed(_) | Awaited::Private)) = awaited {
+            tracing::warn!(target: LOG_TARGET, setting = "bind", "this agent waits for {awaited}");
+        }
+        let status = Status::new(rule, &self.facts.scope, self.advertise.is_some());
+        self.status = Status { awaited, ..status };
+        found.send(AddressChange::Status(self.status.clone())).await;
     }
+}
 
-    fn announce(&self) -> Option<Announcement> {
-        let started = self.discovery.start(self.bound, self.advertised, &self.resolver);
-        started.inspect_err(|error| tracing::warn!(target: LOG_TARGET, "{error}")).ok().flatten()
-    }
+fn has_any(addresses: &[IpAddr]) -> Result<bool, Shortage> {
+    addresses.iter().try_fold(false, |has_one, ip| Ok(has_one || has_address(*ip)?))
+}
+
+/// Returns the addresses of the other members in some states.
+fn others(
+    members: &Members,
+    is_wanted: fn(MemberState) -> bool,
+) -> impl Iterator<Item = SocketAddr> {
+    let others = members.views().iter().filter(|it| it.name() != members.local().name);
+    others.filter(move |it| is_wanted(it.state())).map(|it| it.address())
 }
 
 #[cfg(test)]

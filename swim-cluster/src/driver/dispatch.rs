@@ -97,6 +97,10 @@ impl Driver {
     fn handle_address(&mut self, change: AddressChange, now: std::time::Instant) {
         match change {
             AddressChange::Lost(address) => self.sending.lost_addr = address,
+            AddressChange::Status(status) => {
+                self.publisher.lacks_address = status.is_waiting_on_loopback();
+                self.address = status;
+            }
             AddressChange::Moved { advertised, transport, announcement } => {
                 if let Some(BoundTransport { transport, run }) = transport {
                     *lock(&self.context.local_addr) = transport.local_addr();
@@ -120,7 +124,8 @@ impl Driver {
         match command {
             Command::Call(call) => callers.reply(call(core, now)),
             Command::Info(reply) => {
-                let info = Info::new(context, core, sending, meter, queries.count_open(), now);
+                let open = queries.count_open();
+                let info = Info::new(context, core, sending, &self.address, meter, open, now);
                 callers.reply(reply_with(reply, info));
             }
             Command::Join { targets, all, reply } => {

@@ -8,6 +8,7 @@ use swim_core::Decline;
 use swim_node::{Answer, IncomingQuery, LinkId, Lookup, StreamFailure, StreamId};
 use tokio::sync::oneshot;
 
+use crate::address::status::Status;
 use crate::discovery::Announcement;
 use crate::driver::BoundTransport;
 use crate::driver::dyn_transport::BoxStream;
@@ -66,6 +67,8 @@ pub(crate) enum LinkInput {
 pub(crate) enum AddressChange {
     /// The host has lost this address, or has it again.
     Lost(Option<SocketAddr>),
+    /// The node has its address for another reason, or waits for another one.
+    Status(Status),
     /// The node has a new address. The transport is `None` if the old one receives there too.
     Moved {
         advertised: SocketAddr,

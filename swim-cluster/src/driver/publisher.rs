@@ -19,6 +19,8 @@ pub(super) struct Publisher {
     pub(super) ready: watch::Sender<bool>,
     /// The value of `ready`, which is read without its lock.
     is_ready: bool,
+    /// Whether the node waits on loopback, and so is not ready whatever the core says.
+    pub(super) lacks_address: bool,
     /// Whether the members have changed since the last [`publish`](Self::publish).
     pub(super) has_new_members: bool,
     /// Events since then.
@@ -27,8 +29,8 @@ pub(super) struct Publisher {
 
 impl Publisher {
     #[cfg_attr(not(feature = "kv"), expect(unused_variables, reason = "it has the keys"))]
-    pub(super) fn new(core: &NodeCore, context: &NodeContext) -> Self {
-        let events = Writer::default();
+    pub(super) fn new(core: &NodeCore, context: &NodeContext, lacks_address: bool) -> Self {
+        let (events, is_ready) = (Writer::default(), core.is_ready() && !lacks_address);
         Self {
             members: watch::Sender::new(core.members().clone()),
             #[cfg(feature = "kv")]
@@ -39,8 +41,9 @@ impl Publisher {
                 events.log(),
             ),
             events,
-            ready: watch::Sender::new(core.is_ready()),
-            is_ready: core.is_ready(),
+            ready: watch::Sender::new(is_ready),
+            is_ready,
+            lacks_address,
             has_new_members: false,
             new_events: Vec::new(),
         }
@@ -64,7 +67,7 @@ impl Publisher {
         }
         #[cfg(feature = "kv")]
         self.kv.publish(core, has_new_members);
-        if self.is_ready != core.is_ready() {
+        if self.is_ready != (core.is_ready() && !self.lacks_address) {
             self.is_ready = !self.is_ready;
             self.ready.send_replace(self.is_ready);
         }

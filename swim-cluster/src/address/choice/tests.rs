@@ -1,5 +1,6 @@
 use super::hosts::*;
 use super::*;
+use crate::discovery::Lookup;
 
 /// Returns the lookups of seeds such as `10.0.0.1`, `name=10.0.0.1,10.0.0.2` and `unknown=`.
 fn seeds(all: &[&str]) -> Vec<Lookup> {
@@ -17,9 +18,38 @@ fn at(ips: &[&str]) -> Vec<SocketAddr> {
     ips.iter().map(|it| (ip(it), 7946).into()).collect()
 }
 
-fn chosen(lines: &[&str], bound: &str, all: &[&str], occasion: Occasion<'_>) -> String {
-    let facts = Facts { bound: bound.parse().ok(), seeds: &seeds(all), occasion };
-    choose(&facts, &host(lines)).unwrap().map_or("none".to_owned(), |ip| ip.to_string())
+/// Returns the facts of a start with the setting `bind`.
+fn start(bind: &str, all: &[&str]) -> Facts {
+    let scope = match (bind.parse(), bind.parse()) {
+        _ if bind.is_empty() => Scope::Unset,
+        (Ok(any), _) => Scope::Wildcard(any),
+        (_, Ok(network)) => Scope::Network(network),
+        _ => Scope::Interface(bind.to_owned()),
+    };
+    Facts { scope, seeds: seeds(all), can_wait_for_ipv4: true, ..Facts::default() }
+}
+
+/// Returns the facts of a node that nobody has reached for a while.
+fn provisional(current: &str, facts: Facts) -> Facts {
+    let current = Some(ip(current));
+    Facts { current, first: current, can_wait_for_ipv4: false, ..facts }
+}
+
+fn after_loss(lost: &str, members: &[&str], facts: Facts) -> Facts {
+    let (remembered, former) = (at(members), vec![ip(lost)]);
+    Facts { lost: Some(ip(lost)), former, remembered, ..provisional(lost, facts) }
+}
+
+fn chosen(lines: &[&str], facts: &Facts) -> String {
+    match choose(facts, &host(lines)).unwrap() {
+        Choice::Take(ip, _) => ip.to_string(),
+        Choice::Stay | Choice::Wait(_) => "none".to_owned(),
+    }
+}
+
+#[track_caller]
+fn assert_waits(lines: &[&str], facts: &Facts, awaited: Awaited) {
+    assert_eq!(choose(facts, &host(lines)), Ok(Choice::Wait(awaited)));
 }
 
 #[test]
@@ -56,7 +86,7 @@ fn real_hosts_start_at_their_usual_address() {
         (IPV6_ONLY, "::", &["seeds=2001:db8::1,198.51.100.1"], "2001:db8:5::5"),
         (&["dns0 192.0.2.53/32", "eth0 169.254.0.2/16"], "", &["10.0.0.1"], "none"),
     ] {
-        assert_eq!(chosen(lines, bind, all, Occasion::Start), expected, "{lines:?} {all:?}");
+        assert_eq!(chosen(lines, &start(bind, all)), expected, "{lines:?} {all:?}");
     }
 }
 
@@ -75,8 +105,8 @@ fn provisional_address_follows_the_seeds() {
         (WIREGUARD, "127.0.0.1", &["198.51.100.1", "10.8.0.1"], &[], &allow, "10.8.0.2"),
         (WIREGUARD, "127.0.0.1", &["localhost=127.0.0.1"], &["10.8.0.1"], &[], "none"),
     ] {
-        let node = Provisional { current: ip(current), first: ip(current), allow, live: &at(live) };
-        assert_eq!(chosen(lines, current, all, Occasion::Provisional(node)), expected, "{all:?}");
+        let facts = Facts { allow: allow.to_vec(), live: at(live), ..start("", all) };
+        assert_eq!(chosen(lines, &provisional(current, facts)), expected, "{all:?}");
     }
 }
 
@@ -87,6 +117,119 @@ fn lost_address_is_replaced_by_the_route_to_members() {
         (&["docker0 172.17.0.1/16"], "192.168.1.5", &["192.168.1.9"], "none"),
         (PUBLIC_ONLY, "203.0.113.6", &["10.0.0.1"], "203.0.113.7"),
     ] {
-        assert_eq!(chosen(lines, lost, &[], Occasion::Loss(&at(members))), expected, "{lost}");
+        assert_eq!(chosen(lines, &after_loss(lost, members, start("", &[]))), expected, "{lost}");
     }
+}
+
+#[test]
+fn each_choice_names_its_rule() {
+    let peer = at(&["10.1.0.6"])[0];
+    let with_member = |facts| Facts { remembered: vec![peer], ..facts };
+    for (facts, expected, rule) in [
+        (Facts { live: vec![peer], ..start("", &["10.1.0.6"]) }, "10.1.0.5", Rule::LiveSeed(peer)),
+        (start("", &["10.1.0.6"]), "10.1.0.5", Rule::Seed(peer)),
+        (start("", &["10.1.0.5"]), "10.1.0.5", Rule::OwnSeed),
+        (start("", &["floating=10.1.0.100"]), "10.1.0.5", Rule::BesideSeed(ip("10.1.0.100"))),
+        (with_member(start("", &["unknown="])), "10.1.0.5", Rule::Member(peer)),
+        (with_member(start("0.0.0.0", &[])), "192.168.1.5", Rule::DefaultRoute),
+        (start("eth1", &[]), "10.1.0.5", Rule::Any),
+    ] {
+        assert_eq!(choose(&facts, &host(KEEPALIVED)), Ok(Choice::Take(ip(expected), rule)));
+    }
+}
+
+#[test]
+fn dropped_vpn_opens_no_public_port() {
+    let without_vpn = &[WIREGUARD[0], WIREGUARD[2]];
+    let dropped = |bind, member| after_loss("10.8.0.2", &[member], start(bind, &["10.8.0.1"]));
+    assert_waits(without_vpn, &dropped("", "10.8.0.1"), Awaited::Private);
+    assert_waits(without_vpn, &dropped("0.0.0.0", "10.8.0.1"), Awaited::Private);
+    assert_eq!(chosen(without_vpn, &dropped("", "198.51.100.1")), "203.0.113.7");
+    assert_waits(without_vpn, &dropped("wg0", "198.51.100.1"), Awaited::NamedScope);
+    let strict = Facts { allow: vec!["10.8.0.0/24".parse().unwrap()], ..dropped("", "10.8.0.1") };
+    assert_waits(without_vpn, &strict, Awaited::Allowed(ip("203.0.113.7")));
+}
+
+#[test]
+fn final_address_gives_way_only_to_a_former_one() {
+    let moved = |former, member| Facts {
+        is_final: true,
+        former: vec![ip(former)],
+        live: at(&[member]),
+        ..provisional("192.168.1.20", start("", &[]))
+    };
+    assert_eq!(chosen(LAPTOP, &moved("100.101.0.2", "100.101.0.1")), "100.101.0.2");
+    assert_eq!(chosen(LAPTOP, &moved("192.168.1.21", "192.168.1.9")), "192.168.1.21");
+    assert_eq!(chosen(LAPTOP, &moved("100.101.0.9", "100.101.0.1")), "none");
+    // The members have left the VPN meanwhile.
+    assert_eq!(chosen(LAPTOP, &moved("100.101.0.2", "192.168.1.9")), "none");
+}
+
+#[test]
+fn lasting_ipv6_address_comes_first() {
+    for (bind, all, expected) in [
+        ("", &["fd00::1"][..], "fd00::5"),
+        ("", &["fd00::1", "fd00::2"], "fd00::2"),
+        ("::", &[], "fd00::5"),
+        ("eth0", &[], "fd00::5"),
+    ] {
+        assert_eq!(chosen(IPV6_PRIVACY, &start(bind, all)), expected, "{bind} {all:?}");
+    }
+    assert_eq!(chosen(&IPV6_PRIVACY[..1], &start("", &["fd00::1"])), "fd00::abcd");
+}
+
+#[test]
+fn new_node_gives_dhcp_some_time() {
+    let before_dhcp = &["docker0 172.17.0.1/16", "eth0 fd00::2/64"];
+    let facts = |bind| start(bind, &["seeds=fd00::1,10.0.0.1"]);
+    assert_waits(before_dhcp, &facts(""), Awaited::Ipv4);
+    assert_waits(before_dhcp, &facts("eth0"), Awaited::Ipv4);
+    assert_waits(before_dhcp, &after_loss("10.0.0.2", &["10.0.0.1"], facts("")), Awaited::Ipv4);
+    let known = Facts { remembered: at(&["fd00::1"]), ..facts("") };
+    for facts in [provisional("127.0.0.1", facts("")), known, facts("::"), facts("fd00::/64")] {
+        assert_eq!(chosen(before_dhcp, &facts), "fd00::2", "{facts:?}");
+    }
+}
+
+#[test]
+fn unknown_seed_leaves_no_ipv6_host_waiting() {
+    let facts = provisional("127.0.0.1", start("", &["own="]));
+    assert_eq!(chosen(IPV6_PRIVACY, &facts), "fd00::5");
+}
+
+#[test]
+fn bind_confines_the_choice() {
+    for (lines, bind, expected) in [
+        (WIREGUARD, "wg0", "10.8.0.2"),
+        (WIREGUARD, "10.8.0.0/16", "10.8.0.2"),
+        (WIREGUARD, "0.0.0.0/0", "203.0.113.7"),
+        (WIREGUARD, "wg1", "none"),
+        (WIREGUARD, "10.9.0.0/16", "none"),
+        (PUBLIC_ONLY, "eth0", "203.0.113.7"),
+        (PUBLIC_ONLY, "2001:db8::/32", "2001:db8:7::1"),
+        (IPV6_ONLY, "fe80::/64", "none"),
+        (IPV6_ONLY, "0.0.0.0/0", "none"),
+        (LAPTOP, "wlp0", "192.168.1.21"),
+        (LAPTOP, "lo", "127.0.0.1"),
+        (LAPTOP, "127.0.0.0/8", "127.0.0.1"),
+    ] {
+        for all in [&[][..], &["192.168.1.9"]] {
+            assert_eq!(chosen(lines, &start(bind, all)), expected, "{bind} {all:?}");
+        }
+    }
+}
+
+#[test]
+fn link_local_seed_chooses_its_interface() {
+    let scope = host(LAPTOP).find(ip("192.168.1.21")).and_then(|it| it.index).unwrap();
+    let seed = format!("[fe80::1%{scope}]:7946");
+    let seeds = vec![Lookup::new(&seed, Ok(vec![seed.parse().unwrap()]))];
+    assert_eq!(chosen(LAPTOP, &Facts { seeds, ..start("", &[]) }), "192.168.1.21");
+}
+
+#[test]
+fn hidden_interfaces_leave_the_route() {
+    let sandbox = Host { addresses: Vec::new(), ..host(DOCKER) };
+    let choice = choose(&start("", &["192.168.1.9"]), &sandbox);
+    assert!(matches!(choice, Ok(Choice::Take(own, _)) if own == ip("192.168.1.5")), "{choice:?}");
 }
