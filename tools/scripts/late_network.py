@@ -276,6 +276,21 @@ def dropped_vpn_opens_no_public_port(site: Site) -> None:
 
 
 @case
+def earlier_public_lease_opens_no_public_port(site: Site) -> None:
+    site.add_dead_end("203.0.113.6", is_default=True)
+    site.peer.start()
+    site.late.start("--join", PEER)
+    site.expect_stay("203.0.113.6")
+    site.ip("address flush dev other", f"address add {PUBLIC}/24 dev other")
+    site.ip("route add default dev other")
+    wait("the agent moves", lambda: site.address(site.late) == f"{PUBLIC}:7946", step=0.2)
+    site.connect()
+    site.expect_member()
+    site.ip("address flush dev eth0")
+    site.expect_wait("a private address")
+
+
+@case
 def moved_agent_returns_to_its_former_address(site: Site) -> None:
     site.join_late(LOCAL)
     site.ip("address add 10.77.0.3/24 dev eth0")

@@ -30,6 +30,14 @@ impl Bind {
                 let network = name.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
                 Ok(Self::Network(network.unwrap_or(name).parse()?, port))
             }
+            // An alias, such as `eth0:1`, looks like an interface with a port.
+            Some(_)
+                if name != text
+                    && is_usual_interface(name)
+                    && has_address(|it| it.name == text) =>
+            {
+                Ok(Self::Interface(text.to_owned(), DEFAULT_PORT))
+            }
             Some(port) if is_usual_interface(name) => Ok(Self::Interface(name.to_owned(), port)),
             _ => match (listen_address(text, DEFAULT_PORT), port) {
                 (Ok(address), _) => Ok(Self::Address(address)),

@@ -196,7 +196,7 @@ fn only_one_agent_takes_over_a_stale_socket() {
             );
         }
         let output = run(&["info", "--http-addr", &address]);
-        assert!(output.status.success(), "{}", crate::common::stderr(&output));
+        assert!(output.status.success(), "{}", stderr(&output));
         drop(agents);
         let _ = fs::remove_file(&path);
     }

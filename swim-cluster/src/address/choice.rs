@@ -76,7 +76,7 @@ struct Candidate {
     rule: Rule,
     /// The seed or member for which the node would take it.
     peer: Option<IpAddr>,
-    /// Whether a router is on the way to the peer, if that matters.
+    /// Whether the peer is less likely to reach it: a router is on the way, or the link is down.
     is_far: bool,
     /// The place of the seed in the settings.
     position: usize,
@@ -145,7 +145,8 @@ impl<'a> Rules<'a> {
         };
         let mut found = Vec::new();
         for (position, former) in self.facts.former.iter().enumerate() {
-            let Some(address) = self.host.find(*former).filter(|it| !it.is_passing) else {
+            let Some(address) = self.host.find(*former).filter(|it| it.is_up && !it.is_passing)
+            else {
                 continue;
             };
             let mut is_useful = peers.is_empty();
@@ -190,12 +191,16 @@ impl<'a> Rules<'a> {
                 let is_candidate = if may_be_virtual { is_main(address) } else { is_seed };
                 if is_candidate {
                     let rule = if is_seed { Rule::OwnSeed } else { Rule::BesideSeed(seed.ip) };
-                    found.push(Candidate {
-                        position,
-                        ..Candidate::new(address, rule, Some(seed.ip))
-                    });
+                    let is_far = !address.is_near(seed.ip);
+                    let candidate = Candidate::new(address, rule, Some(seed.ip));
+                    found.push(Candidate { position, is_far, ..candidate });
                 }
             }
+        }
+        if found.len() > 1 {
+            // The source of the default route shows which of several addresses is the main one.
+            let usual = self.host.source_towards(ROUTE_TARGETS[0].0)?;
+            found.sort_by_key(|it| !usual.iter().any(|usual| usual.ip == it.address.ip));
         }
         Ok(found)
     }
@@ -217,7 +222,13 @@ impl<'a> Rules<'a> {
     fn any_address(&self) -> Candidates {
         let is_named = self.facts.scope.is_named();
         let all = self.host.addresses.iter().filter(|it| is_named || !it.is_dummy());
-        Ok(all.filter(|it| self.may_guess(it.ip)).map(|it| self.guess(it, Rule::Any)).collect())
+        let candidate = |it: &Address| Candidate {
+            is_far: !it.is_up,
+            // An address without a network may float.
+            position: usize::from(is_named && !it.has_network()),
+            ..self.guess(it, Rule::Any)
+        };
+        Ok(all.filter(|it| self.may_guess(it.ip)).map(candidate).collect())
     }
 
     /// Returns whether the node may take an address of this family that leads to no known peer.

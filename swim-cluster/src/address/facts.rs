@@ -80,7 +80,7 @@ pub(super) struct Facts {
     pub(super) first: Option<IpAddr>,
     /// Whether the current address has proved itself. Only a former one can then replace it.
     pub(super) is_final: bool,
-    /// The address that the host has lost, until the node has a final one again.
+    /// The address that the host has lost last, until the node has a final one again.
     pub(super) lost: Option<IpAddr>,
     /// The final addresses that the host has lost, the oldest one first.
     pub(super) former: Vec<IpAddr>,

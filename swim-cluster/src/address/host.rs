@@ -36,6 +36,8 @@ pub(super) struct Address {
     pub(super) index: Option<u32>,
     /// Whether it is a temporary or a deprecated IPv6 address. Only Linux reports that.
     pub(super) is_passing: bool,
+    /// Whether the interface is switched on, and has a carrier.
+    pub(super) is_up: bool,
 }
 
 impl Host {
@@ -59,7 +61,14 @@ impl Host {
         let mut found = Vec::from_iter(self.addresses.iter().filter(|it| it.ip == ip).cloned());
         if found.is_empty() {
             let (prefix, interface) = (u8::MAX, String::new());
-            found.push(Address { ip, prefix, interface, index: None, is_passing: false });
+            found.push(Address {
+                ip,
+                prefix,
+                interface,
+                index: None,
+                is_passing: false,
+                is_up: true,
+            });
         }
         Ok(found)
     }
@@ -97,8 +106,9 @@ impl Address {
             IfAddr::V4(own) => (own.prefixlen, 0),
             IfAddr::V6(own) => (own.prefixlen, ipv6_flags(own.ip, table).unwrap_or(0)),
         };
-        let (ip, is_passing) = (found.ip(), flags & PASSING != 0);
-        let address = Self { ip, prefix, interface: found.name, index: found.index, is_passing };
+        let (ip, is_passing, is_up) = (found.ip(), flags & PASSING != 0, found.is_oper_up());
+        let address =
+            Self { ip, prefix, interface: found.name, index: found.index, is_passing, is_up };
         (flags & UNUSABLE == 0 || flags & OPTIMISTIC != 0).then_some(address)
     }
 
@@ -142,6 +152,11 @@ pub(super) fn is_reachable(ip: IpAddr) -> bool {
 pub(super) fn has_address(ip: IpAddr) -> Result<bool, Shortage> {
     let ip = ip.to_canonical();
     Ok(source_towards(ip)? == Some(ip) || is_local(ip)?)
+}
+
+/// Returns whether this host has the address together with a network, unlike most floating ones.
+pub(super) fn has_network(ip: IpAddr) -> bool {
+    Host::read().is_ok_and(|host| host.find(ip).is_some_and(Address::has_network))
 }
 
 /// Returns whether this host has the address.

@@ -31,7 +31,7 @@ impl fmt::Display for Rule {
             Self::NoRemoteSeed => f.write_str("is the default without `bind` and remote seeds"),
             Self::NothingElse => f.write_str("stands in for one that the host does not have yet"),
             Self::Former => f.write_str("was lost, and the host has it again"),
-            Self::LiveSeed(seed) => write!(f, "leads to the live seed {seed}"),
+            Self::LiveSeed(seed) => write!(f, "leads to the seed {seed}, which had answered"),
             Self::Seed(seed) => write!(f, "leads to the seed {seed}"),
             Self::OwnSeed => f.write_str("is that of a seed"),
             Self::BesideSeed(seed) => {

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::address::advertised::{self, look_up_seeds};
 use crate::address::choice::{Choice, choose_here};
 use crate::address::facts::{Facts, IPV4_WAIT, may_be_elsewhere};
-use crate::address::host::has_address;
+use crate::address::host::{has_address, has_network};
 use crate::address::mover::{LOG_TARGET, Mover};
 use crate::address::network_changes::NetworkChanges;
 use crate::address::start::FirstChoice;
@@ -31,7 +31,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// Pause between two checks while nothing changes. They show a shortage of sockets before other
 /// work fails.
 const QUIET_INTERVAL: Duration = Duration::from_secs(5);
-/// Pause between two lookups of the seeds or of the advertised name.
+/// Shortest pause between two lookups of the seeds or of the advertised name.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(3);
 /// Time after the start or a loss in which the network is expected to change. The first address
 /// after a loss may be that of another interface, so it stays provisional for this time.
@@ -64,6 +64,8 @@ struct Findings {
     /// Whether a check has ever found the address on this host.
     was_local: bool,
     is_lost: bool,
+    /// Whether the last final address came with a network.
+    had_network: bool,
     last_lookup: Instant,
     /// Why the node could not move the last time.
     last_error: String,
@@ -75,9 +77,11 @@ impl Findings {
         let _ = self.to.send(Input::Address(change.into())).await;
     }
 
-    /// Returns true if a lookup is due, which then counts as done.
+    /// Returns true if a lookup is due, which then counts as done. A node behind NAT that nobody
+    /// reaches would ask forever, so its pauses grow.
     fn take_lookup(&mut self) -> bool {
-        let is_due = self.last_lookup.elapsed() >= LOOKUP_INTERVAL;
+        let pause = if self.is_lost { Duration::ZERO } else { self.since.elapsed() / 3 };
+        let is_due = self.last_lookup.elapsed() >= pause.max(LOOKUP_INTERVAL);
         if is_due {
             self.last_lookup = Instant::now();
         }
@@ -163,6 +167,7 @@ impl AddressWatch {
             since: Instant::now(),
             was_local: has_address(self.mover.watched().ip()) == Ok(true),
             is_lost: false,
+            had_network: false,
             last_lookup: Instant::now(),
             last_error: String::new(),
         };
@@ -285,6 +290,7 @@ impl AddressWatch {
     fn make_final(&mut self, found: &mut Findings) {
         (self.facts.is_final, self.facts.lost) = (true, None);
         (self.facts.remembered, found.followed_seeds) = (Vec::new(), None);
+        found.had_network = has_network(self.mover.watched().ip());
     }
 
     fn handle_loss(&mut self, found: &mut Findings) {
@@ -295,8 +301,7 @@ impl AddressWatch {
             }
             facts.former.push(ip);
         }
-        facts.lost.get_or_insert(ip);
-        (facts.is_final, found.since) = (false, Instant::now());
+        (facts.lost, facts.is_final, found.since) = (Some(ip), false, Instant::now());
     }
 
     /// If the node is back at a lost address, all is as before the loss.
@@ -313,6 +318,10 @@ impl AddressWatch {
     /// Returns whether a member on another host has reached the provisional address.
     async fn is_proved(&self, found: &Findings) -> Result<bool, Shortage> {
         if found.is_lost || self.facts.lost.is_some() && found.since.elapsed() < SETTLING_TIME {
+            return Ok(false);
+        }
+        // A successor without a network is probably a floating address, which only bridges a gap.
+        if found.had_network && !has_network(self.mover.watched().ip()) {
             return Ok(false);
         }
         let (reply, member) = oneshot::channel();

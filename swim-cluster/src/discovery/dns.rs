@@ -8,6 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::time::Duration;
 
+use hickory_resolver::lookup::Lookup;
 use hickory_resolver::net::NetError;
 use hickory_resolver::proto::op::Query;
 use hickory_resolver::proto::rr::rdata::SRV;
@@ -17,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::discovery::{FoundAddresses, LOOKUP_TIMEOUT, shuffle_if_many};
-use servers::{ask_in_order, resolvers};
+use servers::{Servers, ask_in_order, is_denial, servers};
 
 /// Timeout of all questions about a host, one for each search domain. It leaves time to read the
 /// hosts file.
@@ -38,7 +39,7 @@ pub(crate) async fn host(
     name: &str,
     port: u16,
 ) -> Result<Vec<SocketAddr>, String> {
-    let ips = host_ips(&resolvers(server)?, &parse_name(name)?).await?;
+    let ips = host_ips(servers(server)?.resolvers, &parse_name(name)?).await?;
     Ok(ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
 }
 
@@ -48,14 +49,8 @@ pub(crate) async fn service(
     server: Option<SocketAddr>,
     name: &str,
 ) -> Result<FoundAddresses, String> {
-    let (mut resolvers, name) = (resolvers(server)?, parse_name(name)?);
-    let ask = |resolver: &TokioResolver| {
-        let (resolver, name) = (resolver.clone(), name.clone());
-        async move { resolver.srv_lookup(name).await }
-    };
-    let (answered, found) = ask_in_order(&resolvers, ask).await.map_err(describe)?;
-    // The targets do not wait for the silent servers again.
-    resolvers.rotate_left(answered);
+    let mut servers = servers(server)?;
+    let found = service_records(&mut servers, &parse_name(name)?).await.map_err(describe)?;
     let mut targets: BTreeMap<u16, Vec<&SRV>> = BTreeMap::new();
     for record in found.answers() {
         if let RData::SRV(target) = &record.data
@@ -75,9 +70,10 @@ pub(crate) async fn service(
         let hasher = RandomState::new();
         targets.sort_by_key(|(place, target)| (*place, hasher.hash_one(target.priority)));
         for (place, (_, target)) in targets.into_iter().take(MAX_TARGETS).enumerate() {
-            let (resolvers, name, port) = (resolvers.clone(), target.target.clone(), target.port);
+            let (resolvers, name, port) =
+                (servers.resolvers.clone(), target.target.clone(), target.port);
             lookups.spawn(async move {
-                let ips = host_ips(&resolvers, &name).await;
+                let ips = host_ips(resolvers, &name).await;
                 (priority, place, port, ips.map_err(|why| format!("{}: {why}", name.to_ascii())))
             });
         }
@@ -106,6 +102,23 @@ pub(crate) async fn service(
     Ok(FoundAddresses { priorities: addresses.into_values().map(in_order).collect(), failed })
 }
 
+/// Asks all servers for one name of the search list before the next name. The library would report
+/// only the last name's error, which hides a server that has failed.
+async fn service_records(servers: &mut Servers, name: &Name) -> Result<Lookup, NetError> {
+    let mut error = None;
+    for name in servers.candidates(name) {
+        let ask = |resolver: TokioResolver| {
+            let name = name.clone();
+            async move { resolver.srv_lookup(name).await }
+        };
+        match ask_in_order(&mut servers.resolvers, ask).await {
+            Ok(found) => return Ok(found),
+            Err(next) => error = error.filter(|known| !is_denial(known)).or(Some(next)),
+        }
+    }
+    Err(error.unwrap_or(NetError::Timeout))
+}
+
 /// Orders targets at random. A target comes first with a probability in proportion to its weight
 /// (RFC 2782).
 fn by_weight(targets: Vec<&SRV>) -> Vec<&SRV> {
@@ -122,14 +135,14 @@ fn by_weight(targets: Vec<&SRV>) -> Vec<&SRV> {
 }
 
 /// Asks the DNS for a host, and then the hosts file.
-async fn host_ips(resolvers: &[TokioResolver], name: &Name) -> Result<Vec<IpAddr>, String> {
+async fn host_ips(mut resolvers: Vec<TokioResolver>, name: &Name) -> Result<Vec<IpAddr>, String> {
     let started = Instant::now();
-    let mut lookup = pin!(ask_in_order(resolvers, |resolver| {
-        let (resolver, name) = (resolver.clone(), name.clone());
+    let mut lookup = pin!(ask_in_order(&mut resolvers, |resolver| {
+        let name = name.clone();
         async move { resolver.lookup_ip(name).await }
     }));
     let mut answer = timeout(LISTED_HOST_TIMEOUT, &mut lookup).await;
-    if let Ok(Ok((_, found))) = answer {
+    if let Ok(Ok(found)) = answer {
         return Ok(found.iter().collect());
     }
     let listed = in_hosts_file(name);
@@ -140,7 +153,7 @@ async fn host_ips(resolvers: &[TokioResolver], name: &Name) -> Result<Vec<IpAddr
         answer = timeout_at(started + HOST_TIMEOUT, lookup).await;
     }
     match answer {
-        Ok(Ok((_, found))) => Ok(found.iter().collect()),
+        Ok(Ok(found)) => Ok(found.iter().collect()),
         Ok(Err(error)) => Err(describe(error)),
         Err(_) => Err(describe(NetError::Timeout)),
     }

@@ -12,19 +12,21 @@ fn address(interface: &str, network: &str) -> Address {
     let (own, prefix) = network.split_once('/').expect("a prefix");
     let index = interface.bytes().map(u32::from).sum();
     let (interface, prefix) = (interface.to_owned(), prefix.parse().expect("a prefix"));
-    Address { ip: ip(own), prefix, interface, index: Some(index), is_passing: false }
+    Address { ip: ip(own), prefix, interface, index: Some(index), is_passing: false, is_up: true }
 }
 
-/// Returns the host `own`. A line is an interface with an address, which may be `temporary` or
-/// `deprecated`. Or it is a route with its source, as in `0.0.0.0/0 from 10.0.0.5`. Each address has
-/// the route to its network. The first of equal routes counts.
+/// Returns the host `own`. A line is an interface with an address, which may be `temporary`,
+/// `deprecated` or `down`. Or it is a route with its source, as in `0.0.0.0/0 from 10.0.0.5`. Each
+/// address has the route to its network. The first of equal routes counts.
 pub(super) fn host(lines: &[&str]) -> Host {
     let (mut addresses, mut routes) = (Vec::new(), Vec::new());
     for line in ["lo 127.0.0.1/8", "lo ::1/128"].iter().chain(lines) {
         match line.split(' ').collect::<Vec<_>>()[..] {
             [network, "from", source] => routes.push((address("", network), ip(source))),
             [interface, network, ref flags @ ..] => {
-                let own = Address { is_passing: !flags.is_empty(), ..address(interface, network) };
+                let is_up = flags != ["down"];
+                let is_passing = is_up && !flags.is_empty();
+                let own = Address { is_passing, is_up, ..address(interface, network) };
                 routes.push((address(interface, network), own.ip));
                 addresses.push(own);
             }

@@ -161,6 +161,8 @@ fn final_address_gives_way_only_to_a_former_one() {
     assert_eq!(chosen(LAPTOP, &moved("100.101.0.2", "100.101.0.1")), "100.101.0.2");
     assert_eq!(chosen(LAPTOP, &moved("192.168.1.21", "192.168.1.9")), "192.168.1.21");
     assert_eq!(chosen(LAPTOP, &moved("100.101.0.9", "100.101.0.1")), "none");
+    let unplugged = [LAPTOP[0], "wlp0 192.168.1.21/24 down"];
+    assert_eq!(chosen(&unplugged, &moved("192.168.1.21", "192.168.1.9")), "none");
     // The members have left the VPN meanwhile.
     assert_eq!(chosen(LAPTOP, &moved("100.101.0.2", "192.168.1.9")), "none");
 }
@@ -217,6 +219,22 @@ fn bind_confines_the_choice() {
             assert_eq!(chosen(lines, &start(bind, all)), expected, "{bind} {all:?}");
         }
     }
+}
+
+#[test]
+fn floating_and_unplugged_addresses_come_last() {
+    let lines = ["eth1 10.2.0.2/24 down", "eth0 10.1.0.100/32", "eth0 10.1.0.5/24"];
+    for bind in ["eth0", "10.0.0.0/8"] {
+        assert_eq!(chosen(&lines, &start(bind, &[])), "10.1.0.5", "{bind}");
+    }
+}
+
+#[test]
+fn named_seed_stays_in_its_own_network() {
+    let lines = ["eth0 192.168.50.1/24", "eth0 10.9.0.5/24", "eth0 10.9.0.1/24"];
+    let facts = start("", &["seed=10.9.0.1"]);
+    assert_eq!(chosen(&lines, &facts), "10.9.0.5");
+    assert_eq!(chosen(&[&lines[..], &["0.0.0.0/0 from 10.9.0.1"]].concat(), &facts), "10.9.0.1");
 }
 
 #[test]

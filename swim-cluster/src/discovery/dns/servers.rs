@@ -9,8 +9,9 @@ use std::time::Duration;
 use hickory_resolver::config::{
     ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
 };
-use hickory_resolver::net::NetError;
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::net::{DnsError, NetError};
+use hickory_resolver::proto::rr::Name;
 use hickory_resolver::{Resolver, TokioResolver};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
@@ -23,9 +24,30 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// seconds for its seeds.
 const NEXT_SERVER_DELAY: Duration = Duration::from_secs(1);
 
-/// Creates the resolvers for one lookup. It reads resolv.conf each time, so that changes apply at
-/// once.
-pub(super) fn resolvers(server: Option<SocketAddr>) -> Result<Vec<TokioResolver>, String> {
+/// The servers for one lookup, and the rules for short names.
+pub(super) struct Servers {
+    pub(super) resolvers: Vec<TokioResolver>,
+    domains: Vec<Name>,
+    ndots: usize,
+}
+
+impl Servers {
+    /// Returns the absolute names for which `name` may stand, in the order of resolv.conf(5).
+    pub(super) fn candidates(&self, name: &Name) -> Vec<Name> {
+        let domains = self.domains.iter().filter(|_| !name.is_fqdn());
+        let mut names =
+            Vec::from_iter(domains.filter_map(|it| name.clone().append_domain(it).ok()));
+        let mut plain = name.clone();
+        plain.set_fqdn(true);
+        let place = if usize::from(name.num_labels()) > self.ndots { 0 } else { names.len() };
+        names.insert(place, plain);
+        names.dedup();
+        names
+    }
+}
+
+/// Reads resolv.conf each time, so that changes apply at once.
+pub(super) fn servers(server: Option<SocketAddr>) -> Result<Servers, String> {
     let system = read_system_conf();
     let (config, mut options) = match server {
         Some(SocketAddr::V6(server)) if server.ip().is_unicast_link_local() => {
@@ -59,41 +81,62 @@ pub(super) fn resolvers(server: Option<SocketAddr>) -> Result<Vec<TokioResolver>
         *builder.options_mut() = options.clone();
         builder.build().map_err(|error| error.to_string())
     };
-    config.name_servers.iter().map(resolver).collect()
+    Ok(Servers {
+        resolvers: config.name_servers.iter().map(resolver).collect::<Result<_, _>>()?,
+        domains: config.search().iter().chain(config.domain()).cloned().collect(),
+        ndots: options.ndots,
+    })
 }
 
-/// Returns the first answer, and the position of its server. A server is asked only if those before
-/// it fail or are silent. "No such name" is an answer, but an earlier server may still override it.
-pub(super) async fn ask_in_order<S, T, F>(
-    servers: &[S],
-    ask: impl Fn(&S) -> F,
-) -> Result<(usize, T), NetError>
+/// Returns the first answer to one question. A server is asked only if those before it fail or are
+/// silent. "No such name" is an answer, but an earlier server may still override it.
+///
+/// Silent servers move to the end, so that the next question does not wait for them again.
+pub(super) async fn ask_in_order<S: Clone, T, F>(
+    servers: &mut Vec<S>,
+    ask: impl Fn(S) -> F,
+) -> Result<T, NetError>
 where
     T: Send + 'static,
     F: Future<Output = Result<T, NetError>> + Send + 'static,
 {
-    let (mut open, mut error) = (JoinSet::new(), NetError::Timeout);
-    for (position, server) in servers.iter().enumerate() {
-        let answer = ask(server);
+    let (mut open, mut silent) = (JoinSet::new(), Vec::new());
+    let mut result = Err(NetError::Timeout);
+    let is_denied = |result: &Result<T, NetError>| result.as_ref().is_err_and(is_denial);
+    'servers: for (position, server) in servers.iter().enumerate() {
+        let answer = ask(server.clone());
         open.spawn(async move { (position, answer.await) });
+        silent.push(position);
         let is_last = position + 1 == servers.len();
         let mut until = Instant::now() + if is_last { LOOKUP_TIMEOUT } else { NEXT_SERVER_DELAY };
         while let Ok(Some(Ok((from, answer)))) = timeout_at(until, open.join_next()).await {
-            match answer {
-                Ok(found) => return Ok((from, found)),
-                Err(denial) if denial.is_no_records_found() && from == 0 => return Err(denial),
-                Err(_) if error.is_no_records_found() => {}
-                Err(denial) if denial.is_no_records_found() => {
-                    (error, until) = (denial, Instant::now() + NEXT_SERVER_DELAY);
+            silent.retain(|it| *it != from);
+            if answer.is_ok() || is_denied(&answer) && silent.iter().all(|it| *it > from) {
+                result = answer;
+                break 'servers;
+            }
+            if !is_denied(&result) {
+                result = answer;
+                if is_denied(&result) {
+                    until = Instant::now() + NEXT_SERVER_DELAY;
                 }
-                Err(failure) => error = failure,
             }
         }
-        if error.is_no_records_found() {
+        if is_denied(&result) {
             break;
         }
     }
-    Err(error)
+    let mut numbered = Vec::from_iter(servers.drain(..).enumerate());
+    numbered.sort_by_key(|(position, _)| silent.contains(position));
+    servers.extend(numbered.into_iter().map(|(_, server)| server));
+    result
+}
+
+/// Returns whether a server says that there is no such name or record. A server that does not
+/// recurse sends an empty answer without the zone's SOA record.
+pub(super) fn is_denial(error: &NetError) -> bool {
+    error.is_nx_domain()
+        || matches!(error, NetError::Dns(DnsError::NoRecordsFound(none)) if none.soa.is_some())
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -144,28 +187,44 @@ mod tests {
     async fn later_server_is_only_a_fallback() {
         use Reply::{Denied, Failed, Found};
         let dead = (4_000, Failed);
-        for (servers, expected, millis) in [
-            (&[(20, Found), (0, Denied)][..], Ok(0), 20),
-            (&[(900, Found), (0, Found)], Ok(0), 900),
-            (&[(1_900, Found), (0, Denied), (0, Found)], Ok(0), 1_900),
-            (&[(20, Denied), (0, Found)], Err(true), 20),
-            (&[(20, Failed), (5, Found)], Ok(1), 25),
-            (&[dead, (5, Found)], Ok(1), 1_005),
-            (&[dead, (0, Denied), (0, Found)], Err(true), 2_000),
-            (&[dead, dead, (5, Found)], Ok(2), 2_005),
-            (&[dead, dead], Err(false), 5_000),
+        for (replies, expected, millis, next) in [
+            (&[(20, Found), (0, Denied)][..], Ok(0), 20, 0),
+            (&[(900, Found), (0, Found)], Ok(0), 900, 0),
+            (&[(1_900, Found), (0, Denied), (0, Found)], Ok(0), 1_900, 0),
+            (&[(20, Denied), (0, Found)], Err(true), 20, 0),
+            (&[(20, Failed), (5, Found)], Ok(1), 25, 0),
+            (&[dead, (5, Found)], Ok(1), 1_005, 1),
+            (&[dead, (0, Denied), (0, Found)], Err(true), 2_000, 1),
+            (&[dead, dead, (5, Found)], Ok(2), 2_005, 2),
+            (&[dead, dead], Err(false), 5_000, 0),
         ] {
-            let start = Instant::now();
-            let answer = ask_in_order(servers, |&(delay, reply)| async move {
-                tokio::time::sleep(Duration::from_millis(delay)).await;
-                match reply {
-                    Found => Ok(()),
-                    Denied => Err(NoRecords::new(Query::new(), ResponseCode::NXDomain).into()),
-                    Failed => Err(NetError::Timeout),
+            let (start, mut servers) = (Instant::now(), Vec::from_iter(0..replies.len()));
+            let answer = ask_in_order(&mut servers, |server| {
+                let (delay, reply) = replies[server];
+                async move {
+                    tokio::time::sleep(Duration::from_millis(delay)).await;
+                    match reply {
+                        Found => Ok(server),
+                        Denied => Err(NoRecords::new(Query::new(), ResponseCode::NXDomain).into()),
+                        Failed => Err(NoRecords::new(Query::new(), ResponseCode::NoError).into()),
+                    }
                 }
             });
-            let answer = answer.await.map(|(from, ())| from).map_err(|it| it.is_nx_domain());
-            assert_eq!((answer, start.elapsed().as_millis()), (expected, millis), "{servers:?}");
+            let answer = answer.await.map_err(|error| error.is_nx_domain());
+            let seen = (answer, start.elapsed().as_millis(), servers[0]);
+            assert_eq!(seen, (expected, millis, next), "{replies:?}");
+        }
+    }
+
+    #[test]
+    fn short_name_tries_the_search_domains_first() {
+        let name = |text| Name::from_ascii(text).unwrap();
+        let servers = Servers { resolvers: Vec::new(), domains: vec![name("lan")], ndots: 2 };
+        for (given, expected) in
+            [("a.b", "a.b.lan. a.b."), ("a.b.c", "a.b.c. a.b.c.lan."), ("a.b.", "a.b.")]
+        {
+            let names = Vec::from_iter(servers.candidates(&name(given)).iter().map(Name::to_ascii));
+            assert_eq!(names.join(" "), expected);
         }
     }
 
