@@ -80,3 +80,40 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
+
+  # Each architecture builds on a runner of its own, because emulation would take hours.
+  image:
+    needs: [test, stages, linux]
+    strategy:
+      matrix:
+        include:
+          - {os: ubuntu-24.04, architecture: amd64}
+          - {os: ubuntu-24.04-arm, architecture: arm64}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 90
+    permissions:
+      contents: read
+      packages: write
+    env:
+      ARCHITECTURE: ${{ matrix.architecture }}
+    steps:
+      - uses: actions/checkout@v4
+      - run: tools/release/push image "$ARCHITECTURE"
+        env:
+          GH_TOKEN: ${{ github.token }}
+
+  # The chart comes last, so that it never names an image that is not there.
+  chart:
+    needs: [image]
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v4
+      - run: tools/release/push index amd64 arm64
+        env:
+          GH_TOKEN: ${{ github.token }}
+      - run: tools/release/push chart
+        env:
+          GH_TOKEN: ${{ github.token }}
