@@ -51,7 +51,7 @@ use tokio::task::JoinSet;
 
 use address::HttpAddr;
 #[doc(hidden)]
-pub use auth::{access::Access, token::Token};
+pub use auth::{access::Access, rereading::Rereading, token::Token};
 use body::LargeBodies;
 use error::ApiError;
 use routes::reload::ReloadRequest;

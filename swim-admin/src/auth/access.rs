@@ -6,6 +6,7 @@ use swim_cluster::access::Subnet;
 use swim_cluster::internal::Right;
 
 use super::refusals::Refusals;
+use super::rereading::Rereading;
 use super::token::Token;
 
 /// The clients of both HTTP listeners, and what they may do. A reload updates it.
@@ -22,6 +23,8 @@ pub struct Access {
     pub any_host: bool,
     /// The requests that these rules, and those before them, have refused.
     pub refusals: Refusals,
+    /// Set if the tokens are in files that can be read again.
+    pub rereading: Option<Rereading>,
 }
 
 /// The proofs that a request has.
@@ -32,9 +35,9 @@ pub(crate) struct Credentials {
 }
 
 impl Access {
-    /// Takes the rules of `next`, and keeps the record of refusals.
+    /// Takes the rules of `next`, and keeps the record of refusals and the reader.
     pub fn update(&mut self, next: Self) {
-        *self = Self { refusals: self.refusals.clone(), ..next };
+        *self = Self { refusals: self.refusals.clone(), rereading: self.rereading.take(), ..next };
     }
 
     pub(super) fn right(&self, client: &Credentials) -> Right {

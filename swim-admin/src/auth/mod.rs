@@ -6,6 +6,7 @@
 pub(crate) mod access;
 mod foreign_pages;
 mod refusals;
+pub(crate) mod rereading;
 pub(crate) mod token;
 
 use std::future::pending;
@@ -45,6 +46,7 @@ pub(crate) async fn admit(
     mut request: Request,
     next: Next,
 ) -> Result<Response, ApiError> {
+    renew_tokens(access, &client, request.uri().path() == "/v1/reload").await;
     let right = {
         let access = access.borrow();
         let is_checked = !access.any_host && access.trusts_place(&client);
@@ -76,6 +78,22 @@ pub(crate) async fn admit(
         return Ok(response);
     }
     Ok(response.map(|body| Body::from_stream(body.into_data_stream().take_until(revoked))))
+}
+
+/// Has the token files read again, if that is due. A probe without a token does not wait for that,
+/// but so ends the streams of a replaced one.
+async fn renew_tokens(access: &watch::Sender<Access>, client: &Credentials, is_reload: bool) {
+    let rereading = {
+        let access = access.borrow();
+        // Scripts replace the file, and then reload with the old token. The reload reads the files.
+        let reads_itself = is_reload && access.right(client) == Right::Full;
+        access.rereading.clone().filter(|_| access.tokens.is_some() && !reads_itself)
+    };
+    let Some(rereading) = rereading else { return };
+    rereading.request();
+    if client.token.is_some() {
+        rereading.wait().await;
+    }
 }
 
 #[cfg(feature = "server")]

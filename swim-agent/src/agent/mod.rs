@@ -11,6 +11,7 @@ mod running;
 mod shares;
 mod start;
 mod systemd;
+mod token_reader;
 
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cli::output::{log_line, printable};

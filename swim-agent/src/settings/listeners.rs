@@ -8,15 +8,15 @@ use swim_cluster::internal::{DEFAULT_PORT, Right};
 
 use crate::settings::report::{Report, Severity};
 use crate::settings::table::Settings;
-use crate::settings::values::TokenFile;
 
 /// Maximum number of addresses of one listener. Each takes descriptors.
 const MAX_ADDRESSES: usize = 8;
 
 impl Settings {
     pub(crate) fn access(&self) -> Access {
-        let tokens = self
-            .tokens()
+        let files = self.token_files();
+        let tokens = files
+            .iter()
             .flat_map(|(_, file, right)| file.tokens.iter().map(move |it| (it.clone(), right)));
         Access {
             // The setting decides whether the API is open, and never the contents of a file.
@@ -32,16 +32,6 @@ impl Settings {
         }
     }
 
-    /// Returns these settings with the tokens of `other`.
-    pub(crate) fn with_tokens_of(&self, other: &Self) -> Self {
-        Self {
-            http_token_file: other.http_token_file.clone(),
-            http_service_token_file: other.http_service_token_file.clone(),
-            http_read_token_file: other.http_read_token_file.clone(),
-            ..self.clone()
-        }
-    }
-
     /// Removes the IPv4 addresses that `[::]` of the same listener serves. Linux cannot bind both.
     pub(super) fn remove_covered_addresses(&mut self) {
         let all: Vec<_> = self.http_addr.iter().filter_map(HttpAddr::tcp).collect();
@@ -51,16 +41,6 @@ impl Settings {
             let all = addresses.clone();
             addresses.retain(|address| !is_covered(*address, &all));
         }
-    }
-
-    /// Returns the token files that are set, each with the key of its setting.
-    fn tokens(&self) -> impl Iterator<Item = (&'static str, &TokenFile, Right)> {
-        let all = [
-            ("http_token_file", &self.http_token_file, Right::Full),
-            ("http_service_token_file", &self.http_service_token_file, Right::Services),
-            ("http_read_token_file", &self.http_read_token_file, Right::Read),
-        ];
-        all.into_iter().filter_map(|(key, file, right)| Some((key, file.as_ref()?, right)))
     }
 }
 
@@ -154,8 +134,9 @@ fn check_tokens(settings: &Settings, report: &mut Report) {
             report.error(report.place(key), why);
         }
     }
-    for (at, (key, file, _)) in settings.tokens().enumerate() {
-        if let Some((other, ..)) = settings.tokens().take(at).find(|it| it.1.overlaps(file)) {
+    let files = settings.token_files();
+    for (at, (key, file, _)) in files.iter().enumerate() {
+        if let Some((other, ..)) = files.iter().take(at).find(|it| it.1.overlaps(file)) {
             let why = format!("a line is also the token of {other}, and would have its rights");
             report.error(report.place(key), why);
         }

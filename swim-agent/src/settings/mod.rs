@@ -33,6 +33,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod tls;
+pub(crate) mod tokens;
 mod values;
 
 use swim_cli::output::failure::Failure;

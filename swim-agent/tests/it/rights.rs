@@ -263,6 +263,24 @@ fn tokens_overlap_and_an_empty_file_revokes_them() {
 }
 
 #[test]
+fn replaced_token_needs_no_reload() {
+    let site = Site::start("rights-reread", "");
+    let mut stream = send(&site.http, "GET /v1/events", "service", "");
+    assert_eq!(read_status(&mut stream), 200);
+    write_token(&site.folder, "http_read_token_file", "");
+    write_token(&site.folder, "http_service_token_file", NEW);
+    until("a probe has the files read", || {
+        site.metrics();
+        site.agent.process.stderr().contains("applied the new tokens of http_service_token_file")
+    });
+    assert_eq!(["service", NEW, "read"].map(|it| site.accepts(it)), [false, true, true]);
+    // This returns only if the stream has ended.
+    read_all(stream);
+    site.agent.until_log("http_read_token_file: the file is empty; its former tokens stay valid");
+    assert_eq!((site.reload(), site.accepts("read")), (200, false));
+}
+
+#[test]
 fn commands_send_the_first_token() {
     let site = Site::start("rights-first", "");
     write_token(&site.folder, "http_read_token_file", NEW);

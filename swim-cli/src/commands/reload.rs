@@ -21,9 +21,9 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         Failure::Failed(why) if why == "there is no path /v1/reload" => {
             Failure::Failed("the agent is older than 0.4.0: send it SIGHUP instead".to_owned())
         }
-        Failure::Failed(why) if why.starts_with("wrong token") => {
-            Failure::Failed(format!("{why}; after you have replaced its file, send SIGHUP instead"))
-        }
+        Failure::Failed(why) if why.starts_with("wrong token") => Failure::Failed(format!(
+            "{why}; after you have replaced its file, wait 5 s or send SIGHUP"
+        )),
         other => other,
     })?;
     response.print(to_text)?;
