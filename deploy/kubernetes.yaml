@@ -1,10 +1,55 @@
-# token=$(openssl rand -hex 32) && kubectl create secret generic swim-token --from-literal=token="$token"
-# swim keygen --out keyring && kubectl create secret generic swim-keyring --from-file=keyring
-# kubectl apply -f deploy/kubernetes.yaml
-# kubectl exec swim-0 -- swim members
+# Three swim agents for users without Helm. docs/tasks/kubernetes.md has all steps.
 #
-# The name of the headless service is the seed. It must resolve to pods that are not ready, because
-# a pod is ready only after it has joined.
+#   openssl rand -hex 32 | kubectl create secret generic swim-token --from-file=token=/dev/stdin
+#   swim keygen | kubectl create secret generic swim-keyring --from-file=keyring=/dev/stdin
+#   kubectl apply -f deploy/kubernetes.yaml
+#   kubectl exec swim-0 -- swim members
+#
+# An installation from 0.7.0 or earlier must keep its cluster's name, at each upgrade:
+#
+#   sed 's/cluster=swim.$(POD_NAMESPACE)/cluster=swim/' deploy/kubernetes.yaml | kubectl apply -f -
+#
+# Generated from deploy/helm/swim by `.ci/sources/chart accept`.
+---
+# Only members may reach the gossip port, although a program without the key cannot join. The HTTP
+# API needs a token. Only pods of the namespaces below and the node's kubelet can reach it.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: swim
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: swim}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: swim}
+        # Other members, such as pods with an agent as a sidecar.
+        - podSelector:
+            matchLabels: {swim-member-of: swim}
+      ports:
+        - {port: 7946, protocol: UDP}
+        - {port: 7946, protocol: TCP}
+    # Clients in this namespace, and in others such as that of Prometheus.
+    - from:
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels: {kubernetes.io/metadata.name: "monitoring"}
+      ports:
+        - {port: 7373, protocol: TCP}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: swim
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: swim}
+---
+# The name of this headless Service is the seed. It must resolve to pods that are not ready,
+# because a pod is ready only after it has joined.
 apiVersion: v1
 kind: Service
 metadata:
@@ -19,40 +64,6 @@ spec:
     - {name: gossip-tcp, port: 7946, targetPort: gossip-tcp, protocol: TCP}
     - {name: admin, port: 7373, targetPort: admin, protocol: TCP}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: swim
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app.kubernetes.io/name: swim}
----
-# Only agents may reach the gossip port, although a program without the key cannot join. The HTTP
-# API needs a token. Only pods of this namespace, Prometheus and the node's kubelet can reach it.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: swim
-spec:
-  podSelector:
-    matchLabels: {app.kubernetes.io/name: swim}
-  policyTypes: [Ingress]
-  ingress:
-    - from:
-        - podSelector:
-            matchLabels: {app.kubernetes.io/name: swim}
-      ports:
-        - {port: 7946, protocol: UDP}
-        - {port: 7946, protocol: TCP}
-    - from:
-        - podSelector: {}
-        # Namespace of Prometheus, if it is another one.
-        - namespaceSelector:
-            matchLabels: {kubernetes.io/metadata.name: monitoring}
-      ports:
-        - {port: 7373, protocol: TCP}
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -63,6 +74,8 @@ spec:
   replicas: 3
   # Starts all pods at once, which is faster than one after another.
   podManagementPolicy: Parallel
+  # Scaling down deletes the volumes of the removed pods.
+  persistentVolumeClaimRetentionPolicy: {whenScaled: Delete, whenDeleted: Retain}
   selector:
     matchLabels: {app.kubernetes.io/name: swim}
   template:
@@ -96,29 +109,38 @@ spec:
           image: registry.example/swim:0.8.0
           args:
             - agent
-            - --cluster=swim
-            # The pod keeps its name. Members accept its new address at once after a restart.
+            # Keeps the clusters of two namespaces apart, even if they share a key. Existing
+            # volumes refuse another name.
+            - --cluster=swim.$(POD_NAMESPACE)
+            # A new pod has the same name. Members accept its new address at once.
             - --name=$(POD_NAME)
-            # On IPv6 pods: --bind=[$(POD_IP)]:7946 and --http-addr=[::]:7373
-            - --bind=$(POD_IP):7946
-            - --join=swim:7946
+            # Without a port, an IPv6 address needs no brackets. The default port is 7946.
+            - --bind=$(POD_IP)
+            # The short name could resolve outside of the cluster while the Service has no address.
+            - --join=swim.$(POD_NAMESPACE).svc:7946
+            # A new pod that reaches no other agent stays unready, which stops a rollout.
+            - --wait-for-silent-seeds
+            # Ends the alerts for a member that is lost with its node, and never returns.
+            - --failed-retention=15m
             - --data-dir=/var/lib/swim
             # Keys and services take up to five times this, which must fit into the memory limit.
             - --kv-total-limit=16MiB
-            # Encrypts all packets. docs/tasks/encryption.md shows how to replace the key of a
-            # secret.
+            # Encrypts all packets.
             - --keyring-file=/etc/swim/keyring
-            # The kubelet and Prometheus connect from outside of the pod. /healthz, /readyz and
-            # /metrics need no token.
-            - --http-addr=0.0.0.0:7373
+            # Commands in the pod use the first address, and the kubelet and Prometheus the second.
+            # /healthz, /readyz and /metrics need no token.
+            - --http-addr=127.0.0.1
+            - --http-addr=$(POD_IP)
             - --http-token-file=/etc/swim/token
             - --log-format=json
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            # Token for commands in the pod: kubectl exec swim-0 -- swim info
+            # Token for commands in the pod, such as `swim info`.
             - {name: SWIM_TOKEN_FILE, value: /etc/swim/token}
           ports:
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
@@ -133,10 +155,13 @@ spec:
             httpGet: {path: /readyz, port: admin}
             periodSeconds: 2
             timeoutSeconds: 3
+          # Set no CPU limit: a throttled agent misses probes and may be marked dead.
           resources:
-            requests: {cpu: 10m, memory: 16Mi}
-            # No CPU limit: a throttled agent misses probes and may be marked dead.
-            limits: {memory: 128Mi}
+            limits:
+              memory: 128Mi
+            requests:
+              cpu: 10m
+              memory: 16Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -1,0 +1,7 @@
+apiVersion: v2
+name: swim
+description: Agents for cluster membership, failure detection and service discovery by gossip
+type: application
+# Both are the version of Cargo.toml.
+version: 0.8.0
+appVersion: "0.8.0"

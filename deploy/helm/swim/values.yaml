@@ -1,0 +1,61 @@
+# docs/tasks/kubernetes.md shows how to use these values. The objects are named like the release,
+# with the prefix `swim-` unless the release's name begins with `swim`. NAME is that name.
+
+image:
+  repository: registry.example/swim
+  # Default: the chart's appVersion.
+  tag: ""
+  # Names of Secrets with the credentials of a private registry.
+  pullSecrets: []
+
+# A StatefulSet runs `replicas` agents with volumes. A DaemonSet runs one agent on each node.
+kind: StatefulSet
+replicas: 3
+
+# Name of the cluster. Default: NAME.NAMESPACE. Existing volumes refuse another name.
+cluster: ""
+
+# How long a dead member stays listed and raises alerts. SwimMembersMissing needs more than 5m.
+failedRetention: 15m
+
+# Secrets that you manage, with the keys `keyring` and `token`. The defaults are NAME-keyring and
+# NAME-token, which `helm install` creates if they are missing.
+existingSecrets:
+  keyring: ""
+  token: ""
+
+# Further flags of `swim agent`, and names of further Secrets whose keys become files in /etc/swim.
+extraArgs: []
+extraSecrets: []
+
+# The Service NAME-client leads to the HTTP API and the DNS server of ready agents. A DaemonSet
+# always has it, and there it leads to the agent on the client's node.
+clientService:
+  enabled: false
+
+networkPolicy:
+  enabled: true
+  # Namespaces whose pods may reach the HTTP API and DNS, besides that of the release.
+  clientNamespaces: [monitoring]
+
+# Both need the Prometheus Operator. `labels` are those by which your Prometheus selects objects.
+podMonitor:
+  enabled: false
+  labels: {}
+# The rules cover all clusters that a Prometheus scrapes, so enable them in only one release.
+alerts:
+  enabled: false
+  labels: {}
+
+# Volumes of the StatefulSet. Kubernetes refuses to change these values after the installation.
+storage:
+  size: 10Gi
+  # Default: the cluster's default class.
+  className: ""
+
+# Set no CPU limit: a throttled agent misses probes and may be marked dead.
+resources:
+  requests: {cpu: 10m, memory: 16Mi}
+  limits: {memory: 128Mi}
+nodeSelector: {}
+tolerations: []
