@@ -1,0 +1,1 @@
+"""Runs the chart, the manifest and the recipes of the manual under real kubelets."""
