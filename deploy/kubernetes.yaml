@@ -86,7 +86,7 @@ spec:
         prometheus.io/port: "7373"
         prometheus.io/path: /metrics
     spec:
-      # On SIGTERM the agent leaves the cluster, within 5 s. No preStop hook is needed.
+      # On SIGTERM the agent leaves the cluster, within 5 s.
       terminationGracePeriodSeconds: 15
       automountServiceAccountToken: false
       enableServiceLinks: false

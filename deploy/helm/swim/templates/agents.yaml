@@ -27,7 +27,7 @@ spec:
         prometheus.io/path: /metrics
       {{- end }}
     spec:
-      # On SIGTERM the agent leaves the cluster, within 5 s. No preStop hook is needed.
+      # On SIGTERM the agent leaves the cluster, within 5 s.
       terminationGracePeriodSeconds: 15
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -125,6 +125,12 @@ spec:
             httpGet: {path: /readyz, port: admin}
             periodSeconds: 2
             timeoutSeconds: 3
+          {{- /* Older versions lack `sleep`. The clients of a DaemonSet have no other agent. */}}
+          {{- $hasSleep := semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
+          {{- if and $isStateful .Values.clientService.enabled $hasSleep }}
+          # Keeps serving until all nodes have removed the pod from the Service for clients.
+          lifecycle: {preStop: {sleep: {seconds: 5}}}
+          {{- end }}
           # Set no CPU limit: a throttled agent misses probes and may be marked dead.
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
