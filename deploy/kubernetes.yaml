@@ -174,8 +174,8 @@ spec:
           projected:
             defaultMode: 0440
             sources:
-              - secret: {name: swim-token}
-              - secret: {name: swim-keyring}
+              - secret: {name: "swim-token"}
+              - secret: {name: "swim-keyring"}
   volumeClaimTemplates:
     - metadata:
         name: state

@@ -1,5 +1,6 @@
 # docs/tasks/kubernetes.md shows how to use these values. The objects are named like the release,
 # with the prefix `swim-` unless the release's name begins with `swim`. NAME is that name.
+# It can have 52 characters, and no dot.
 
 image:
   repository: registry.example/swim

@@ -1,6 +1,11 @@
 {{/* Names the objects and the scrape job. SwimAgentDown needs a job that begins with "swim". */}}
 {{- define "swim.name" -}}
-{{ if not (hasPrefix "swim" .Release.Name) }}swim-{{ end }}{{ .Release.Name }}
+{{- $name := ternary .Release.Name (print "swim-" .Release.Name) (hasPrefix "swim" .Release.Name) }}
+{{- /* Kubernetes accepts a StatefulSet with a longer name, but then cannot create its pods. */}}
+{{- if or (gt (len $name) 52) (contains "." $name) }}
+{{- fail (printf "%s has a dot or more than 52 characters: choose another release name" $name) }}
+{{- end }}
+{{- $name }}
 {{- end }}
 
 {{/* Also the selector, which Kubernetes refuses to change in a running installation. */}}

@@ -146,8 +146,8 @@ spec:
           projected:
             defaultMode: 0440
             sources:
-              - secret: {name: {{ .Values.existingSecrets.token | default (print $name "-token") }}}
-              - secret: {name: {{ .Values.existingSecrets.keyring | default (print $name "-keyring") }}}
+              - secret: {name: {{ .Values.existingSecrets.token | default (print $name "-token") | quote }}}
+              - secret: {name: {{ .Values.existingSecrets.keyring | default (print $name "-keyring") | quote }}}
               {{- range .Values.extraSecrets }}
               - secret: {name: {{ quote . }}}
               {{- end }}
