@@ -1,4 +1,5 @@
-//! A sharded cache that needs no socket of its own. Keys move when members join or drain.
+//! A sharded cache that needs no socket of its own. Keys move when members join, drain or
+//! restart.
 //!
 //! ```sh
 //! cargo run -p swim-cluster --example cache
@@ -9,6 +10,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::error::Error;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -55,11 +57,11 @@ struct Cache {
 }
 
 impl Cache {
-    async fn start(name: &str, seed: Option<&Self>) -> Result<Self> {
+    async fn start(name: &str, seed: Option<&Self>, folder: &Path) -> Result<Self> {
         let seed = seed.map(|seed| seed.node.advertise_addr().to_string());
-        // With weight 0, the member gets no keys before it has its handlers.
+        // In standby, the member gets no keys before it has its handlers.
         let node = Node::builder().name(name).bind("127.0.0.1:0".parse()?).join(seed);
-        let node = node.metadata([("weight", "0")]).spawn().await?;
+        let node = node.data_dir(folder.join(name)).standby(true).spawn().await?;
         let shard = Arc::<Mutex<Shard>>::default();
         let (read, written) = (Arc::clone(&shard), Arc::clone(&shard));
         node.handle_requests("get", async move |request| {
@@ -72,7 +74,7 @@ impl Cache {
             Ok(Vec::new())
         });
         node.joined().await?;
-        node.update_metadata("weight", "1").await?;
+        node.set_standby(false).await?;
         tokio::spawn(follow_ring(node.downgrade(), Arc::clone(&shard)));
         Ok(Self { node, shard })
     }
@@ -113,7 +115,7 @@ impl Cache {
 
     /// Hands all keys over, and leaves.
     async fn drain(self) -> Result<()> {
-        self.node.update_metadata("weight", "0").await?;
+        self.node.set_standby(true).await?;
         self.shard.lock().unwrap().is_draining = true;
         while !self.shard.lock().unwrap().entries.is_empty() {
             self.node.members().ring().members().next().ok_or("no member can take the keys")?;
@@ -153,19 +155,20 @@ async fn hand_over(node: &Node, shard: &Mutex<Shard>) {
     }
 }
 
-/// Writes and reads keys during two joins and two drains. Returns the number of reads that missed a
-/// key, and the number of keys that the remaining members store.
+/// Writes and reads keys during two joins and a rolling restart. Returns the number of reads that
+/// missed a key, and the number of keys that the members store.
 pub(crate) async fn run() -> Result<(usize, usize)> {
-    let mut caches = vec![Cache::start("a", None).await?];
+    let folder = tempfile::tempdir()?;
+    let mut caches = vec![Cache::start("a", None, folder.path()).await?];
     let (mut keys, mut missed) = (Vec::new(), 0);
-    for step in ["b", "c", "d", "drain", "drain"] {
+    for name in ["b", "c", "a", "b", "c"] {
         // The members change while the last one is used.
         let user = caches[caches.len() - 1].clone();
         let change = async {
-            match step {
-                "drain" => caches.remove(0).drain().await?,
-                name => caches.push(Cache::start(name, Some(&user)).await?),
+            if caches[0].node.name() == name {
+                caches.remove(0).drain().await?;
             }
+            caches.push(Cache::start(name, Some(&user), folder.path()).await?);
             Result::Ok(())
         };
         let usage = async {
@@ -181,6 +184,8 @@ pub(crate) async fn run() -> Result<(usize, usize)> {
         tokio::try_join!(change, usage)?;
     }
     let mut stored = HashMap::new();
+    // Each restarted member owns keys again.
+    caches[2].node.watch().wait_for(|members| members.ring().members().len() == 3).await?;
     for cache in &caches {
         stored.extend(cache.shard.lock().unwrap().entries.clone());
     }

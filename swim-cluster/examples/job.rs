@@ -37,7 +37,7 @@ pub(crate) async fn run() -> Result<Vec<String>, Box<dyn Error>> {
     for name in ["a", "b", "c"] {
         let node = Node::builder().name(name).bind("127.0.0.1:0".parse()?).join(seeds.clone());
         // On its own thread, the node stays alive even if the job blocks this runtime.
-        let node = node.spawn_on_thread().await?;
+        let node = node.standby(true).spawn_on_thread().await?;
         node.joined().await?;
         seeds.push(node.advertise_addr().to_string());
         let (leader, reports) = (node.watch_leader(STABLE_FOR, EXPECTED), reports.clone());
@@ -45,6 +45,8 @@ pub(crate) async fn run() -> Result<Vec<String>, Box<dyn Error>> {
             let _ = reports.send(name.to_owned());
             tokio::time::sleep(Duration::from_millis(200)).await;
         }));
+        // Until now, the member could have got the lead without being able to run the job.
+        node.set_standby(false).await?;
         nodes.push(node);
     }
 

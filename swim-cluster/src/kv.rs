@@ -27,6 +27,7 @@
 //! The crate [`swim_kv`] has the guarantees.
 
 mod key_watch;
+mod live_members;
 mod member_change;
 mod member_follower;
 mod member_watch;
@@ -47,6 +48,7 @@ use crate::diagnostics::Metric;
 use crate::driver::kv_view::KvView;
 use crate::node::Node;
 pub use key_watch::Watch;
+pub use live_members::{LiveMembers, LiveMembersWatch};
 pub use member_change::{MemberChange, MemberChangeKind};
 pub use member_watch::MemberWatch;
 
@@ -124,8 +126,8 @@ impl Kv {
         self.update(|batch| batch.remove(key)).await
     }
 
-    /// Changes several keys of this node. Readers see all of the changes or none. Returns their
-    /// version, which this node shows at once.
+    /// Changes several keys of this node. Readers see all of the changes or none, also if the call
+    /// is [cancelled](crate#cancellation). Returns their version, which this node shows at once.
     ///
     /// # Errors
     /// A limit is exceeded, or the node has stopped. Nothing has changed.
@@ -201,6 +203,25 @@ impl Kv {
     /// Returns the keys with this prefix that exist, and then their changes.
     pub fn watch(&self, prefix: impl Into<String>) -> Watch {
         Watch::new(self.node.context.copies.clone(), prefix.into())
+    }
+
+    /// Follows one snapshot of the live members with their keys. For their single changes, use
+    /// [`watch_members`](Self::watch_members).
+    ///
+    /// ```
+    /// # async fn example(kv: swim_cluster::kv::Kv) -> Result<(), swim_cluster::Stopped> {
+    /// let mut watch = kv.watch_live();
+    /// let live = watch.wait_for(|live| live.iter().all(|(_, keys)| keys.get("url").is_some()));
+    /// for (member, keys) in live.await?.iter() {
+    ///     println!("{} serves at {:?}", member.name(), keys.get("url"));
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn watch_live(&self) -> LiveMembersWatch {
+        let mut views = self.views();
+        views.mark_changed();
+        LiveMembersWatch(views)
     }
 
     /// Returns the live members with their keys, and then their joins, changes, restarts and

@@ -295,6 +295,10 @@ impl Node {
     /// - Extensions end their [unfinished work](Extension::has_unfinished_work).
     /// - A join gets a second for its answer, and so do frames on links for their way.
     ///
+    /// A node that has to wait for any of these goes into [standby](Self::set_standby) first, so that
+    /// other members take over its keys and its lead. If you [drop the future](crate#cancellation),
+    /// the leave goes on while a handle exists.
+    ///
     /// **In a handler of [`handle_requests`](Self::handle_requests) or
     /// [`handle_queries`](Self::handle_queries), the call returns as soon as the leave has begun**,
     /// because the leave waits for that handler's answer. Wait for [`stopped`](Self::stopped)

@@ -114,7 +114,8 @@ impl Member {
     pub const EXTENSIONS: &str = "swim.ext";
 
     /// Metadata key whose value changes when a member
-    /// [steps back](crate::GossipProtocol::step_back).
+    /// [steps back](crate::GossipProtocol::step_back), or changes its
+    /// [standby](crate::MemberRecord::is_standby).
     pub const TERM: &str = "swim.term";
 
     /// Prefix of the metadata keys that only the protocol sets.

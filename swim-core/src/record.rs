@@ -8,6 +8,7 @@ use crate::hash::{FNV_BASIS, fnv, mix};
 use crate::member::{Incarnation, Member, MemberId, MemberState};
 use crate::message_ref::{MetadataRef, UpdateRef};
 use crate::metadata::Metadata;
+use crate::term::{StandbyMark, Term};
 
 /// One member as the protocol stores it; from [`record`](crate::GossipProtocol::record). It has the
 /// fields of a [`Member`], but shares its metadata.
@@ -67,6 +68,23 @@ impl MemberRecord {
             let (id, metadata) = (self.id.clone(), self.metadata.to_map());
             Box::new(Member { id, address, state, incarnation, metadata, last_update })
         })
+    }
+
+    /// Returns true if the member is in standby: it counts for a quorum, but owns no keys and does
+    /// not lead. A node of `swim-node` can set that.
+    pub fn is_standby(&self) -> bool {
+        self.standby_mark() == StandbyMark::On
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    pub fn standby_mark(&self) -> StandbyMark {
+        self.term().mark
+    }
+
+    #[inline]
+    pub(crate) fn term(&self) -> Term<'_> {
+        Term::parse(self.metadata.get(Member::TERM))
     }
 
     /// Returns true if the member reports that its own network paths are bad.

@@ -25,7 +25,10 @@ impl Driver {
                 tracing::warn!(%error, "cannot receive datagrams, trying again");
             }
             Wake::Input(input) => self.handle_input(input, now),
-            Wake::Command(Some(command)) => self.handle_command(command, now),
+            Wake::Command(Some(command)) => {
+                self.handle_command(command, now);
+                self.publisher.publish_loss_of_lead(&self.core);
+            }
             // The last handle was dropped. If the caller of `leave` has stopped waiting, the leave
             // message is still sent.
             Wake::Command(None) => {

@@ -21,6 +21,8 @@ pub(super) struct Publisher {
     is_ready: bool,
     /// Whether the node waits on loopback, and so is not ready whatever the core says.
     pub(super) lacks_address: bool,
+    /// Whether the node was in standby or had left after the last command.
+    cannot_lead: bool,
     /// Whether the members have changed since the last [`publish`](Self::publish).
     pub(super) has_new_members: bool,
     /// Events since then.
@@ -44,6 +46,7 @@ impl Publisher {
             ready: watch::Sender::new(is_ready),
             is_ready,
             lacks_address,
+            cannot_lead: false,
             has_new_members: false,
             new_events: Vec::new(),
         }
@@ -54,6 +57,15 @@ impl Publisher {
         let log = self.events.log();
         let position = log.before_end(0);
         (self.members.borrow().clone(), EventStream::new(log, position))
+    }
+
+    /// Publishes that the node gives up the lead, before its packets let another member take it.
+    pub(super) fn publish_loss_of_lead(&mut self, core: &NodeCore) {
+        let local = core.members().views().local();
+        let cannot_lead = local.is_standby() || !local.state().is_live();
+        if !std::mem::replace(&mut self.cannot_lead, cannot_lead) && cannot_lead {
+            self.members.send_replace(core.members().clone());
+        }
     }
 
     /// Publishes the snapshot and then the events, so that a reader of an event sees its result.

@@ -20,13 +20,31 @@ pub struct MemberChange {
     pub changes: Vec<Change>,
 }
 
+impl MemberChange {
+    /// Creates an item for the unit tests of your code. All of its keys count as changed. Its public
+    /// fields can be changed, and [`Snapshot::changes_since`] makes other `changes`.
+    ///
+    /// ```
+    /// use swim_cluster::MemberInfo;
+    /// use swim_cluster::kv::{MemberChange, MemberChangeKind};
+    ///
+    /// let (member, keys) = (MemberInfo::for_tests("a"), [("url", "a:80")].into_iter().collect());
+    /// let joined = MemberChange::for_tests(MemberChangeKind::Joined, member, keys);
+    /// assert_eq!(joined.changes[0].key(), "url");
+    /// ```
+    pub fn for_tests(kind: MemberChangeKind, member: MemberInfo, keys: Snapshot) -> Self {
+        let changes = keys.changes_since(&Snapshot::default(), "");
+        Self { kind, member, keys, changes }
+    }
+}
+
 /// The kind of a [`MemberChange`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum MemberChangeKind {
     /// The member is live. This is its first item, and the first one after a departure.
     Joined,
-    /// Its keys, its metadata or its address have changed, or whether the keys
+    /// Its keys, its metadata, its standby or its address have changed, or whether the keys
     /// [are stale](Snapshot::is_stale).
     Changed,
     /// A new process has replaced it, and no departure was reported. The former keys are gone.

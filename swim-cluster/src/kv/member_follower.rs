@@ -121,8 +121,8 @@ impl Follower {
         self.compared = Some(view);
     }
 
-    /// Returns the members of the new events in their order, and then those with other keys.
-    /// Returns `None` at first, and if events were missed.
+    /// Returns the members of the new events in their order, and then those with other keys or
+    /// another standby. Returns `None` at first, and if events were missed.
     fn touched_members(&self, view: &KvView) -> Option<Vec<String>> {
         let older = self.compared.as_ref()?;
         let mut names = view.members_with_events(older)?;
@@ -131,6 +131,13 @@ impl Follower {
             names.extend(
                 one.copies.stale().filter(|it| !other.copies.is_stale(it)).map(str::to_owned),
             );
+        }
+        if older.members.standby_changes() != view.members.standby_changes() {
+            let was_standby =
+                |name| older.members.views().get(name).is_some_and(MemberView::is_standby);
+            let live = view.members.views().live();
+            let changed = live.filter(|it| it.is_standby() != was_standby(it.name()));
+            names.extend(changed.map(|it| it.name().to_owned()));
         }
         Some(names)
     }
@@ -164,8 +171,9 @@ impl Follower {
                 MemberChangeKind::Restarted
             }
             Some(former) => {
-                let is_same =
-                    former.address() == member.address() && former.metadata().eq(member.metadata());
+                let is_same = former.address() == member.address()
+                    && former.is_standby() == member.is_standby()
+                    && former.metadata().eq(member.metadata());
                 if is_same && changes.is_empty() && keys.is_stale() == former_keys.is_stale() {
                     return;
                 }

@@ -1,4 +1,4 @@
-//! Waits for changes of the leader.
+//! Sets the standby of a node, and waits for changes of the leader.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,6 +16,8 @@ use crate::tasks::sleep_until;
 /// Time between two checks while the members do not change. A member can become stable meanwhile,
 /// and a blocked node cannot report that it is blocked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Age at which the results of a filter are checked. The next check comes within a second of them.
+const FILTER_LIFETIME: Duration = Duration::from_millis(900);
 
 type Filter = Arc<dyn Fn(&MemberInfo) -> bool + Send + Sync>;
 
@@ -34,15 +36,68 @@ pub struct Leadership {
 pub struct LeaderWatch {
     source: watch::Receiver<Members>,
     filter: Option<Filter>,
-    /// The latest snapshot with the filter applied, which is too slow for each check.
-    filtered: Option<Members>,
+    filtered: Option<Filtered>,
     stable_for: Duration,
     expected: usize,
     reported: Leadership,
     node: Arc<NodeContext>,
 }
 
+/// The latest snapshot with the filter applied, which is too slow for each check.
+#[derive(Clone)]
+struct Filtered {
+    all: Members,
+    kept: Members,
+    /// The result of the filter for each member, and when it was asked.
+    results: Vec<bool>,
+    asked: Instant,
+}
+
+impl Filtered {
+    fn new(all: Members, keep: &Filter) -> Self {
+        let (asked, mut results) = (Instant::now(), Vec::new());
+        let kept = all.filter(|member| {
+            let is_kept = keep(member);
+            results.push(is_kept);
+            is_kept
+        });
+        Self { all, kept, results, asked }
+    }
+
+    /// Returns false if the filter has changed its mind, because it reads more than the member.
+    fn check(&mut self, keep: &Filter) -> bool {
+        if self.asked.elapsed() < FILTER_LIFETIME {
+            return true;
+        }
+        self.asked = Instant::now();
+        let members = self.all.iter().chain(self.all.failed());
+        members.map(&**keep).eq(self.results.iter().copied())
+    }
+}
+
+/// # Divide work
+///
+/// [`Members`] has the ring, the leader and the quorum.
 impl Node {
+    /// Sets whether the node is in standby. It is then alive and counts for a quorum, but owns no
+    /// keys of the [ring](Members::ring) and does not [lead](Members::leader). Start
+    /// [in standby](crate::NodeBuilder::standby) until your program is ready, and set it again to
+    /// drain.
+    ///
+    /// This node's own snapshot shows the change when the call returns, and those of the others a
+    /// moment later, in [`MemberInfo::is_standby`]. Watches wake for it, but it causes no event and
+    /// is never stored. Afterwards, the node waits for `stable_for` before it takes the lead from
+    /// another member. A [leave](Self::leave) that has begun keeps the standby.
+    ///
+    /// Members before 0.8.0 still give the node keys. Those of 0.6.0 and 0.7.0 pass it over as the
+    /// leader for `stable_for` after each change.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn set_standby(&self, is_standby: bool) -> Result<(), Stopped> {
+        self.call(move |core, now| core.set_standby(now, is_standby)).await
+    }
+
     /// Follows the results of [`Members::leader`] and [`Members::is_leader`], which also change
     /// with time alone.
     ///
@@ -74,6 +129,9 @@ impl Node {
 
 impl LeaderWatch {
     /// Follows the leader of the members that `keep` accepts, as [`Members::filter`] does.
+    ///
+    /// `keep` may read anything, such as the members' keys. The watch asks it again for each member
+    /// when the members change, and when its results are a second old.
     #[must_use]
     pub fn among(self, keep: impl Fn(&MemberInfo) -> bool + Send + Sync + 'static) -> Self {
         Self { filter: Some(Arc::new(keep)), filtered: None, ..self }
@@ -81,13 +139,16 @@ impl LeaderWatch {
 
     /// Returns the state at this moment. O(n).
     pub fn current(&mut self) -> Leadership {
-        if self.source.has_changed().unwrap_or(true) {
-            self.filtered = None;
-        }
-        let members = self.filtered.get_or_insert_with(|| {
-            let members = self.source.borrow_and_update().clone();
-            self.filter.as_ref().map(|keep| members.filter(&**keep)).unwrap_or(members)
-        });
+        let source = self.source.borrow_and_update();
+        let (has_changed, all) = (source.has_changed(), source.clone());
+        drop(source);
+        let members = match &self.filter {
+            None => &all,
+            Some(keep) => {
+                self.filtered.take_if(|filtered| has_changed || !filtered.check(keep));
+                &self.filtered.get_or_insert_with(|| Filtered::new(all, keep)).kept
+            }
+        };
         let leader = members.leader(self.stable_for).map(|leader| leader.name.clone());
         self.reported =
             Leadership { leader, is_leader: members.is_leader(self.stable_for, self.expected) };

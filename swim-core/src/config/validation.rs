@@ -180,7 +180,7 @@ mod tests {
         let name = wire_size::text(MemberId::MAX_LEN);
         let address = wire_size::address(&SocketAddr::from(([0; 16], 0)));
         let metadata = wire_size::text(MIN_DATAGRAM - BESIDE_METADATA);
-        let reserved = [(crate::Member::DEGRADED, "1"), (crate::Member::TERM, "65535")];
+        let reserved = [(crate::Member::DEGRADED, "1"), (crate::Member::TERM, "9999s")];
         let reserved = reserved.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let metadata = metadata + wire_size::metadata(&reserved.into());
         let update = wire_size::record(u64::MAX) + name + address + metadata;

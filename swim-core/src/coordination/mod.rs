@@ -39,7 +39,7 @@
 //! use swim_core::coordination::{Ring, RingMember, Side};
 //!
 //! fn ring_and_side(node: &GossipProtocol) -> (Ring, Side) {
-//!     let live = node.records().filter(|member| member.state.is_live());
+//!     let live = node.records().filter(|member| member.state.is_live() && !member.is_standby());
 //!     let ring =
 //!         live.map(|it| RingMember::from_values(it.id.as_str(), |key| it.metadata.get(key)));
 //!     (Ring::new(ring), Side::new(node.records().map(|member| member.state)))

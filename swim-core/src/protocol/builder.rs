@@ -10,6 +10,7 @@ use super::clock::{Clock, SystemClock};
 use crate::config::{AdvancedGossipConfig, Config, Options, Timers};
 use crate::error::ConfigError;
 use crate::member::{Member, MemberId};
+use crate::term::{self, StandbyMark};
 use crate::wire_size::metadata_len;
 
 /// Maximum nanoseconds within a second. The first incarnation leaves room above for refutations.
@@ -27,6 +28,7 @@ pub struct Builder {
     tolerate_pause: Option<Duration>,
     prefer_neighbours: bool,
     joins_by_stream: bool,
+    standby_mark: StandbyMark,
     boot_nanos: u32,
     unix_time: Option<Duration>,
     clock: Box<dyn Clock>,
@@ -58,6 +60,7 @@ impl Builder {
             tolerate_pause: None,
             prefer_neighbours: false,
             joins_by_stream: false,
+            standby_mark: StandbyMark::None,
             boot_nanos: 0,
             unix_time: None,
             clock,
@@ -122,6 +125,14 @@ impl Builder {
     #[must_use]
     pub fn extensions(mut self, list: String) -> Self {
         self.extensions = list;
+        self
+    }
+
+    /// Sets the mark with which this node starts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn standby_mark(mut self, mark: StandbyMark) -> Self {
+        self.standby_mark = mark;
         self
     }
 
@@ -190,6 +201,7 @@ impl Builder {
         if !extensions.is_empty() {
             metadata.insert(Member::EXTENSIONS.to_owned(), extensions);
         }
+        term::set_mark(&mut metadata, self.standby_mark);
         let mut protocol = GossipProtocol::assemble(id, address, metadata, &options, config, clock);
         if prefer_neighbours {
             protocol.engine.prefer_neighbours();

@@ -283,12 +283,13 @@ impl Output<Card> for Outbox<'_> {
         let before = replaced.as_ref().and_then(Card::member);
         let (mut updated, mut has_new_metadata, mut has_new_term) = (false, false, false);
         if let (Some(before), Some(now)) = (before, cards[at].member()) {
-            has_new_term = before.metadata.get(Member::TERM) != now.metadata.get(Member::TERM);
-            has_new_metadata = match has_new_term {
-                true => !without_term(before).eq(without_term(now)),
-                false => before.metadata != now.metadata,
+            let (old_term, new_term) = (before.term(), now.term());
+            has_new_term = old_term.count != new_term.count;
+            has_new_metadata = match old_term == new_term {
+                true => before.metadata != now.metadata,
+                false => !without_term(before).eq(without_term(now)),
             };
-            updated = !has_new_term || has_new_metadata || before.address != now.address;
+            updated = old_term == new_term || has_new_metadata || before.address != now.address;
         }
         let from = before.map(|member| &member.address);
         let claimed = self.claimed.take();

@@ -24,6 +24,10 @@ pub struct MemberInfo {
     pub incarnation: Incarnation,
     /// Metadata of the member.
     pub metadata: BTreeMap<String, String>,
+    /// Whether the member is in standby: it counts for a quorum, but owns no keys of the
+    /// [ring](crate::Members::ring) and does not [lead](crate::Members::leader).
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub is_standby: bool,
     /// Time of the last change to this node's record of the member, by the system clock.
     pub last_update: SystemTime,
     #[cfg_attr(feature = "serde", serde(skip))]
@@ -44,6 +48,7 @@ impl MemberInfo {
             incarnation: 0,
             first_incarnation: 0,
             metadata: BTreeMap::new(),
+            is_standby: false,
             last_update: SystemTime::UNIX_EPOCH,
             presence: Presence::Fixed(Duration::from_secs(365 * 24 * 3_600)),
         }

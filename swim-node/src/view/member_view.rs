@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
+use swim_core::internal::StandbyMark;
 use swim_core::{Incarnation, Member, MemberRecord, MemberState, Metadata, has_restarted};
 
 use crate::clock::NodeClock;
@@ -26,6 +27,7 @@ pub struct MemberView {
     pub(crate) incarnation: Incarnation,
     /// With the keys that users do not see.
     metadata: Metadata,
+    pub(super) standby_mark: StandbyMark,
     last_update: SystemTime,
     pub(super) presence: Presence,
     /// The first incarnation that this node has seen of the member's present process.
@@ -103,6 +105,16 @@ impl MemberView {
         self.metadata_value(key) == Some(value)
     }
 
+    /// See [`MemberInfo::is_standby`].
+    pub fn is_standby(&self) -> bool {
+        self.standby_mark == StandbyMark::On
+    }
+
+    /// Returns the time since the end of its standby, if this node has seen that.
+    pub(super) fn since_standby(&self) -> Option<Duration> {
+        self.presence.since_standby()
+    }
+
     /// Returns when this node's record of the member last changed, by the system clock.
     pub fn last_update(&self) -> SystemTime {
         self.last_update
@@ -131,6 +143,7 @@ impl MemberView {
             state: self.state,
             incarnation: self.incarnation,
             metadata: self.metadata().map(|(key, value)| (key.into(), value.into())).collect(),
+            is_standby: self.is_standby(),
             last_update: self.last_update,
             presence: self.presence.clone(),
             first_incarnation: self.first_incarnation,
@@ -151,6 +164,7 @@ impl MemberView {
             incarnation: member.incarnation,
             first_incarnation: member.incarnation,
             metadata: member.metadata.clone(),
+            standby_mark: member.standby_mark(),
             last_update: time,
             presence: Presence::new(clock.moment(member.last_update)),
             info: KeptInfo::default(),
@@ -167,6 +181,7 @@ impl MemberView {
             incarnation: 0,
             first_incarnation: 0,
             metadata: Metadata::default(),
+            standby_mark: StandbyMark::None,
             last_update: died,
             presence: Presence::new(clock.moment(changed)),
             info: KeptInfo::default(),
@@ -184,6 +199,12 @@ impl MemberView {
         if has_restarted {
             self.first_incarnation = member.incarnation;
         }
+        let mark = member.standby_mark();
+        let has_ended = self.is_standby() || matches!(mark, StandbyMark::Ended(_));
+        if mark != self.standby_mark && has_ended {
+            self.presence.record_end_of_standby();
+        }
+        self.standby_mark = mark;
         self.metadata.clone_from(&member.metadata);
         self.address = member.address;
         self.state = member.state;
@@ -245,6 +266,7 @@ impl From<MemberInfo> for MemberView {
             incarnation: info.incarnation,
             first_incarnation: info.first_incarnation,
             metadata: info.metadata.iter().map(|(key, value)| (&**key, &**value)).collect(),
+            standby_mark: if info.is_standby { StandbyMark::On } else { StandbyMark::None },
             last_update: info.last_update,
             presence: info.presence.clone(),
             info: KeptInfo(Box::new(info).into()),

@@ -38,6 +38,7 @@ pub(super) struct Observed {
 struct Interruptions {
     former: Vec<[Instant; 2]>,
     recovered: Option<Instant>,
+    standby_ended: Option<Instant>,
 }
 
 impl Observed {
@@ -85,6 +86,20 @@ impl Presence {
             former.push([this.live_since, now]);
         }
         this.live_since = now;
+    }
+
+    /// Notes that the last change of the record has ended a standby.
+    pub(super) fn record_end_of_standby(&mut self) {
+        if let Self::Observed(this) = self {
+            this.interruptions.get_or_insert_default().standby_ended = Some(this.changed.at);
+        }
+    }
+
+    /// Returns the time since the end of a standby, if one has ended while the member was live.
+    pub(super) fn since_standby(&self) -> Option<Duration> {
+        let seen = self.observed()?;
+        let ended = seen.interruptions.as_ref()?.standby_ended?;
+        (ended > seen.live_since).then(|| seen.changed.time_since(ended))
     }
 
     /// Returns the time since the last change of the record.

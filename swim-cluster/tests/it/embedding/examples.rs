@@ -20,7 +20,7 @@ mod job;
 mod turmoil_hosts;
 
 #[tokio::test]
-async fn cache_loses_no_key_in_joins_and_drains() {
+async fn cache_loses_no_key_in_a_rolling_restart() {
     assert_eq!(cache::run().await.unwrap(), (0, 500));
 }
 

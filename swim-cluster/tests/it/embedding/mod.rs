@@ -1,6 +1,7 @@
 //! Handles, runtimes, seeded tests and the examples.
 
 mod borrowed_watches;
+mod cancellation;
 mod equal_seeds;
 mod examples;
 mod handles;

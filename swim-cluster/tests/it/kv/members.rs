@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use swim_cluster::kv::{MemberChangeKind, MemberWatch};
+use swim_cluster::kv::{LiveMembers, MemberChangeKind, MemberWatch};
 use swim_cluster::{MemberState, Node, Options};
 use swim_transport::{Direction, Faulty, Network, Protocol};
 use tokio::time::{sleep, timeout};
@@ -190,4 +190,39 @@ async fn same_metadata_and_keys_are_no_update() {
         (node.kv().set("s/1", "w").await.unwrap(), node.members().local().incarnation)
     };
     assert_eq!(set().await, set().await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn standby_is_a_change_of_the_member() {
+    let network = Network::new();
+    let nodes = cluster(&network, 2).await;
+    let mut watch = nodes[0].kv().watch_members("");
+    read(&mut watch).await;
+    for is_standby in [true, false] {
+        nodes[1].set_standby(is_standby).await.unwrap();
+        let item = timeout(Duration::from_secs(1), watch.next()).await.unwrap().unwrap();
+        assert_eq!((item.kind, item.member.is_standby), (MemberChangeKind::Changed, is_standby));
+    }
+    assert_eq!(read(&mut watch).await, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn snapshot_has_the_live_members_with_their_keys() {
+    let network = Network::new();
+    let reader = spawn(&network, 1).await;
+    let mut watch = reader.kv().watch_live();
+    let names = |live: &LiveMembers| {
+        Vec::from_iter(
+            live.iter().map(|(member, keys)| format!("{}:{}", member.name(), keys.len())),
+        )
+    };
+    let first = watch.changed().await.unwrap();
+    let writer = start(&network, 2, 1, "url").await;
+    let second = watch.wait_for(|live| names(live) == ["n1:0", "n2:1"]).await.unwrap();
+    writer.abort().await;
+    let third = watch.wait_for(|live| live.get("n2").is_none()).await.unwrap();
+    assert_eq!([&first, &third].map(names), [["n1:0"]; 2]);
+    assert_eq!(second.get("n2").unwrap().1.get("url"), Some(&b"v"[..]));
+    drop(reader);
+    assert!(watch.wait_for(|_| false).await.is_err());
 }

@@ -8,7 +8,7 @@ use swim_cluster::{
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
 
-use crate::support::{addr, alive, builder, cluster, options, sized, state, sweep};
+use crate::support::{addr, alive, builder, cluster, options, sized, state, sweep, until};
 
 const STABLE: Duration = Duration::from_secs(30);
 const SECOND: Duration = Duration::from_secs(1);
@@ -183,4 +183,37 @@ async fn step_back_is_no_change_of_metadata() {
     while let Some(item) = events.try_next() {
         assert!(!matches!(item, EventItem::Event(event) if event.kind == EventKind::Updated));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn filter_may_read_more_than_the_member() {
+    let network = Network::new();
+    let nodes = stable_cluster(&network, 3).await;
+    let (excluded, name) = tokio::sync::watch::channel("");
+    let mut watch = nodes[1].watch_leader(STABLE, 3).among(move |it| it.name != *name.borrow());
+    for (name, leads) in [("", false), ("n1", true), ("n3", false)] {
+        let start = Instant::now();
+        excluded.send_replace(name);
+        watch.wait_for(|it| it.leader.is_some() && it.is_leader == leads).await.unwrap();
+        assert!(start.elapsed() <= SECOND, "{name}: {:?}", start.elapsed());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_survivor_leads_only_after_a_long_isolation() {
+    let network = Network::new();
+    let nodes = stable_cluster(&network, 5).await;
+    let (last, pause) = (&nodes[4], nodes[4].info().await.unwrap().tolerate_pause);
+    split(&network, 4, 5);
+    until(last, "isolation", Members::is_isolated).await;
+    assert!(time_without_lead(last, 1, pause + STABLE).await >= pause + STABLE - SECOND / 10);
+    assert_eq!(time_without_lead(last, 1, STABLE).await, Duration::ZERO);
+    assert!(!last.members().is_leader(STABLE, 2));
+
+    last.set_standby(true).await.unwrap();
+    assert_eq!(last.members().leader(STABLE), None);
+    last.set_standby(false).await.unwrap();
+    network.heal_all();
+    until(last, "contact", |members| !members.is_isolated()).await;
+    assert_eq!(time_without_lead(last, 1, 2 * STABLE).await, 2 * STABLE);
 }

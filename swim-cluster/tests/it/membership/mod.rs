@@ -7,5 +7,6 @@ mod failed_members;
 mod leader;
 mod leave;
 mod restarts;
+mod standby;
 pub(crate) mod state;
 mod withheld_views;

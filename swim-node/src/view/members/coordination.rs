@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use swim_core::MemberState;
-use swim_core::coordination::{self, Ring, RingMember, Side};
+use swim_core::coordination::{Ring, RingMember, Side};
 
 use super::Members;
 use crate::view::lease::Lease;
@@ -19,8 +19,8 @@ const VERDICTS_TIME: Duration = Duration::from_millis(300);
 impl Members {
     /// Returns a ring that assigns keys to the [`live`](Self::live) members. Members set their
     /// metadata `weight` to a whole number up to 4,294,967,295, and `zone` to their rack or site.
-    /// Any other weight counts as 1. With weight 0 a member gets no keys. O(n log n), so keep the
-    /// ring until the members change.
+    /// Any other weight counts as 1. A member gets no keys with weight 0, or in
+    /// [standby](MemberInfo::is_standby). O(n log n), so keep the ring until the members change.
     ///
     /// The ring of an [isolated](Self::is_isolated) node has only that node. [`Ring`] says what you
     /// can rely on.
@@ -28,11 +28,15 @@ impl Members {
         let member =
             |it: &MemberView| RingMember::from_values(it.name(), |key| it.metadata_value(key));
         let is_reached = |it: &&MemberView| !self.is_isolated || it.name == self.local;
-        Ring::new(self.views().live().filter(is_reached).map(member))
+        Ring::new(self.views().live().filter(|it| !it.is_standby()).filter(is_reached).map(member))
     }
 
     /// Returns the live member with the lowest name among those that this node has seen live for
     /// `stable_for`. `None` if there is none, as after the start of this node. O(n).
+    ///
+    /// A member in [standby](MemberInfo::is_standby) does not lead. Afterwards it waits for
+    /// `stable_for`, unless all other members were in standby too. A node that has been
+    /// [isolated](Self::is_isolated) for the tolerated pause plus `stable_for` counts only itself.
     ///
     /// To decide whether this node leads, call [`is_leader`](Self::is_leader), which also checks
     /// the quorum.
@@ -41,9 +45,9 @@ impl Members {
     /// `Node::watch_leader`.
     ///
     /// This is a hint: other members can name another leader, and each side of a partition has its
-    /// own. See [`coordination::leader`].
+    /// own. See [`coordination::leader`](swim_core::coordination::leader).
     pub fn leader(&self, stable_for: Duration) -> Option<&MemberInfo> {
-        self.get(coordination::leader(self.live_times(), stable_for)?)
+        self.find_leader(stable_for).map(MemberView::info)
     }
 
     /// Returns whether this node is the [`leader`](Self::leader), and more than half of `expected`
@@ -59,10 +63,10 @@ impl Members {
     /// During a partition, only the side with a quorum keeps a leader. But this is no lock: two
     /// members can return true until the smaller side has detected the partition, and for a moment
     /// when the lead passes on. All members must use the same `stable_for` and `expected`. See
-    /// [`coordination`].
+    /// [`coordination`](swim_core::coordination).
     pub fn is_leader(&self, stable_for: Duration, expected: usize) -> bool {
         self.lease.as_ref().is_none_or(Lease::is_valid)
-            && coordination::leader(self.live_times(), stable_for) == Some(&self.local)
+            && self.find_leader(stable_for).is_some_and(|leader| leader.name == self.local)
             && self.side_with(self.fewest_live(stable_for)).has_quorum(expected)
             && (!self.is_successor(stable_for)
                 || self.side_with(self.count(MemberState::Alive)).has_quorum(expected))
@@ -139,11 +143,5 @@ impl Members {
             live: if self.is_isolated || self.has_stopped { live.min(own) } else { live },
             known,
         }
-    }
-
-    /// Returns the name of each live member, and how long this node has seen it live.
-    fn live_times(&self) -> impl Iterator<Item = (&str, Duration)> {
-        let observed = self.views().local().live_for();
-        self.views().live().map(move |member| (member.name(), member.live_for().min(observed)))
     }
 }

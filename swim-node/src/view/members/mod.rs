@@ -2,6 +2,7 @@
 
 mod coordination;
 pub(crate) mod failed;
+mod leader;
 mod records;
 #[cfg(feature = "serde")]
 mod serialization;
@@ -70,6 +71,10 @@ pub struct Members {
     counts: [usize; STATES.len()],
     /// Whether this node receives nothing from other members.
     is_isolated: bool,
+    /// From when on the present isolation is longer than the tolerated pause.
+    outlasts_pause: Option<Instant>,
+    /// Rises when a member's standby begins or ends, which causes no event.
+    standby_changes: u64,
     /// `None` instead of an empty map.
     impairments: Option<Arc<BTreeMap<String, Impairment>>>,
     /// Whether this node has stopped.
@@ -98,6 +103,8 @@ impl Members {
             local: Arc::clone(&local.name),
             counts: [0; STATES.len()],
             is_isolated: false,
+            outlasts_pause: None,
+            standby_changes: 0,
             impairments: None,
             has_stopped: false,
             filtered_local: None,
@@ -270,6 +277,16 @@ impl Members {
         self.views().local().info()
     }
 
+    /// Returns a number that differs between two snapshots if a standby has begun or ended.
+    #[doc(hidden)]
+    pub fn standby_changes(&self) -> u64 {
+        self.standby_changes
+    }
+
+    pub(super) fn set_outlasts_pause(&mut self, from: Option<Instant>) {
+        self.outlasts_pause = from;
+    }
+
     pub(super) fn set_isolated(&mut self, is_isolated: bool) {
         self.is_isolated = is_isolated;
     }
@@ -333,7 +350,9 @@ impl Members {
     ) -> Option<R> {
         let member = self.records.get_mut(at).filter(|member| member.name() == name)?;
         self.counts[index(member.state)] -= 1;
+        let was_standby = member.is_standby();
         let result = change(member);
+        self.standby_changes += u64::from(member.is_standby() != was_standby);
         self.counts[index(member.state)] += 1;
         Some(result)
     }

@@ -1,0 +1,81 @@
+//! The value of the metadata key [`Member::TERM`]: the count of steps back, and a mark for standby.
+//!
+//! Both share one key, because members of 0.6.0 and 0.7.0 hide it and cause no event for it. They
+//! take each change for a step back, and so pass the lead on.
+
+use std::collections::HashMap;
+
+use crate::member::Member;
+
+/// The count wraps here, so that the value has at most five bytes.
+const MAX_COUNT: u16 = 10_000;
+
+/// The last byte of a term.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum StandbyMark {
+    /// The member is not in standby.
+    #[default]
+    None,
+    /// The member is in standby.
+    On,
+    /// A standby has ended so soon that some members may have missed it. The value alternates.
+    Ended(bool),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Term<'a> {
+    pub(crate) count: &'a str,
+    pub(crate) mark: StandbyMark,
+}
+
+const MARKS: [(&str, StandbyMark); 3] =
+    [("s", StandbyMark::On), ("a", StandbyMark::Ended(false)), ("b", StandbyMark::Ended(true))];
+
+impl<'a> Term<'a> {
+    #[inline]
+    pub(crate) fn parse(value: Option<&'a str>) -> Self {
+        let value = value.unwrap_or_default();
+        let marked = |(letter, mark)| Some(Self { count: value.strip_suffix(letter)?, mark });
+        MARKS.into_iter().find_map(marked).unwrap_or(Self { count: value, mark: StandbyMark::None })
+    }
+}
+
+/// Raises the count.
+pub(crate) fn step_back(metadata: &mut HashMap<String, String>) {
+    let Term { count, mark } = Term::parse(metadata.get(Member::TERM).map(String::as_str));
+    let count = count.parse::<u16>().unwrap_or(0).wrapping_add(1) % MAX_COUNT;
+    write(metadata, count.to_string(), mark);
+}
+
+pub(crate) fn set_mark(metadata: &mut HashMap<String, String>, mark: StandbyMark) {
+    let count = Term::parse(metadata.get(Member::TERM).map(String::as_str)).count.to_owned();
+    write(metadata, count, mark);
+}
+
+fn write(metadata: &mut HashMap<String, String>, mut value: String, mark: StandbyMark) {
+    value.extend(MARKS.into_iter().filter(|it| it.1 == mark).map(|(letter, _)| letter));
+    if value.is_empty() {
+        metadata.remove(Member::TERM);
+    } else {
+        metadata.insert(Member::TERM.to_owned(), value);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn count_and_mark_change_independently() {
+        let mut metadata = HashMap::new();
+        set_mark(&mut metadata, StandbyMark::On);
+        assert_eq!(metadata[Member::TERM], "s");
+        set_mark(&mut metadata, StandbyMark::None);
+        assert!(metadata.is_empty());
+        set_mark(&mut metadata, StandbyMark::Ended(true));
+        for count in (1..MAX_COUNT).chain([0]) {
+            step_back(&mut metadata);
+            assert_eq!(metadata[Member::TERM], format!("{count}b"));
+        }
+    }
+}
