@@ -77,6 +77,7 @@ fn refusal(error: WriteError) -> KvError {
     if error == WriteError::Leaving { Stopped.into() } else { error.into() }
 }
 
+/// # Keys and values
 impl Node {
     /// Returns the [keys and values](crate::kv) of all members.
     pub fn kv(&self) -> Kv {

@@ -1,6 +1,6 @@
 //! Methods that have a newer form. They are not `#[deprecated]`, because programs for earlier
-//! releases must compile without warnings. Inside `node/`, rustdoc would list them before the
-//! main methods.
+//! releases must compile without warnings. Rustdoc lists them last, because this module comes
+//! after all others with methods of [`Node`].
 
 use std::collections::BTreeMap;
 

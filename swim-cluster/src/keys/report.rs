@@ -61,9 +61,10 @@ impl KeyReport {
     }
 }
 
-/// Key management; [`keys`](crate::keys) describes a rotation. Each query ends when all live
-/// members have answered, or after ten seconds. Without `force`, `use_key` and `remove_key` send
-/// two queries.
+/// # Encryption keys
+///
+/// [`keys`](crate::keys) describes a rotation. Each query ends when all live members have answered,
+/// or after ten seconds. Without `force`, `use_key` and `remove_key` send two queries.
 impl Node {
     /// Lists the keys of all members.
     ///

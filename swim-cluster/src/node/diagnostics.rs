@@ -18,7 +18,7 @@ impl DataDir {
     }
 }
 
-/// Diagnostics.
+/// # Diagnostics
 impl Node {
     /// Returns the state and the counters of the node.
     ///

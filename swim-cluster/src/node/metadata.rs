@@ -6,8 +6,10 @@ use crate::driver::Command;
 use crate::error::{SaveError, UpdateMetadataError};
 use crate::node::Node;
 
-/// Metadata of this node. With a data directory, a change is on disk when its method returns,
-/// unless the disk fails or takes longer than two seconds. [`save`](Self::save) reports that.
+/// # Metadata of this node
+///
+/// With a data directory, a change is on disk when its method returns, unless the disk fails or
+/// takes longer than two seconds. [`save`](Self::save) reports that.
 ///
 /// A call that leaves all values as they are sends nothing, and causes no event.
 impl Node {

@@ -22,7 +22,9 @@ use crate::tasks::sleep_until;
 /// Longest time that a query waits for the node's first join.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// User events and queries. During a node's first join they wait until a seed has answered.
+/// # User events and queries
+///
+/// During a node's first join they wait until a seed has answered.
 impl Node {
     /// Sends a user event to all members, this node included. Each member receives the event once
     /// in its [`events`](Self::events), normally after all events that may have caused it.

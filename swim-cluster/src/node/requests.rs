@@ -15,7 +15,7 @@ use crate::handler_call::{Handler, HandlerError, OnLeave};
 use crate::node::Node;
 use crate::requests::{self, Outcome, Reporter, Request};
 
-/// Requests to one member.
+/// # Requests to one member
 impl Node {
     /// Sends a request directly to one member, which may be this node, and returns the answer of
     /// its [handler](Self::handle_requests). Waits at most [`Request::TIMEOUT`].

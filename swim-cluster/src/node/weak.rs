@@ -17,6 +17,7 @@ pub struct WeakNode {
     outputs: Outputs,
 }
 
+/// # Handles
 impl Node {
     /// Returns a handle that does not keep the node running, for its handlers and other tasks.
     pub fn downgrade(&self) -> WeakNode {
