@@ -18,8 +18,14 @@ pub enum StandbyMark {
     None,
     /// The member is in standby.
     On,
-    /// A standby has ended so soon that some members may have missed it. The value alternates.
-    Ended(bool),
+    /// A standby has ended so soon that some members may have missed it. The number is below
+    /// [`ENDINGS`](Self::ENDINGS), and tells one such end from the next.
+    Ended(u8),
+}
+
+impl StandbyMark {
+    /// Each end has one of the letters before the `s` of a standby.
+    pub const ENDINGS: u8 = b's' - b'a';
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,15 +34,16 @@ pub(crate) struct Term<'a> {
     pub(crate) mark: StandbyMark,
 }
 
-const MARKS: [(&str, StandbyMark); 3] =
-    [("s", StandbyMark::On), ("a", StandbyMark::Ended(false)), ("b", StandbyMark::Ended(true))];
-
 impl<'a> Term<'a> {
     #[inline]
     pub(crate) fn parse(value: Option<&'a str>) -> Self {
         let value = value.unwrap_or_default();
-        let marked = |(letter, mark)| Some(Self { count: value.strip_suffix(letter)?, mark });
-        MARKS.into_iter().find_map(marked).unwrap_or(Self { count: value, mark: StandbyMark::None })
+        let mark = match value.bytes().last() {
+            Some(b's') => StandbyMark::On,
+            Some(letter @ b'a'..b's') => StandbyMark::Ended(letter - b'a'),
+            _ => return Self { count: value, mark: StandbyMark::None },
+        };
+        Self { count: &value[..value.len() - 1], mark }
     }
 }
 
@@ -53,7 +60,11 @@ pub(crate) fn set_mark(metadata: &mut HashMap<String, String>, mark: StandbyMark
 }
 
 fn write(metadata: &mut HashMap<String, String>, mut value: String, mark: StandbyMark) {
-    value.extend(MARKS.into_iter().filter(|it| it.1 == mark).map(|(letter, _)| letter));
+    match mark {
+        StandbyMark::None => {}
+        StandbyMark::On => value.push('s'),
+        StandbyMark::Ended(number) => value.push((b'a' + number % StandbyMark::ENDINGS).into()),
+    }
     if value.is_empty() {
         metadata.remove(Member::TERM);
     } else {
@@ -72,7 +83,7 @@ mod tests {
         assert_eq!(metadata[Member::TERM], "s");
         set_mark(&mut metadata, StandbyMark::None);
         assert!(metadata.is_empty());
-        set_mark(&mut metadata, StandbyMark::Ended(true));
+        set_mark(&mut metadata, StandbyMark::Ended(1));
         for count in (1..MAX_COUNT).chain([0]) {
             step_back(&mut metadata);
             assert_eq!(metadata[Member::TERM], format!("{count}b"));

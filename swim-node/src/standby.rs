@@ -1,42 +1,63 @@
 //! Sets and ends the standby of this node.
 //!
 //! All members must count a member's wait for the lead from the same moment. Gossip carries only the
-//! latest record, so the end of a brief standby leaves a mark for those that have missed its start.
+//! latest record, and a member may receive nothing for the tolerated pause. So the end of a shorter
+//! standby leaves a mark for that time.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use swim_core::internal::StandbyMark;
 
 use crate::env::Env;
+use crate::view::members::Members;
 
-/// The last standby that was set at run time.
-#[derive(Debug)]
+/// Number of members that get a change at once. They are first by name, so the lead passes between
+/// them and this node.
+const TOLD_FIRST: usize = 8;
+
+#[derive(Debug, Default)]
 pub(crate) struct Standby {
-    /// The number of members that get an update at once. In a cluster this small, none misses one.
-    fanout: usize,
-    /// When it began, and the mark from before it.
-    began: Option<(Instant, StandbyMark)>,
+    /// When the present standby was set. A member that misses one from the start of this node
+    /// counts from the join instead.
+    began: Option<Instant>,
+    /// Tells one mark from the next.
+    marks: u8,
+    mark_expires: Option<Instant>,
 }
 
 impl Standby {
-    pub(crate) fn new(fanout: usize) -> Self {
-        Self { fanout, began: None }
-    }
-
-    pub(crate) fn set(&mut self, env: &mut Env, is_on: bool) {
-        let before = env.protocol.local_record().standby_mark();
-        if is_on == (before == StandbyMark::On) {
+    pub(crate) fn set(&mut self, env: &mut Env, members: &Members, is_on: bool) {
+        if is_on == env.protocol.local_record().is_standby() {
             return;
         }
-        let mut mark = StandbyMark::None;
-        if is_on {
-            (mark, self.began) = (StandbyMark::On, Some((env.now, before)));
-        } else if let Some((began, former)) = self.began.take()
-            && env.now < began + env.protocol.probe_interval()
-            && env.protocol.cluster_size() > self.fanout + 1
-        {
-            mark = StandbyMark::Ended(former == StandbyMark::Ended(false));
-        }
-        env.actions.extend(env.protocol.set_standby_mark(mark));
+        let began = std::mem::replace(&mut self.began, is_on.then_some(env.now));
+        // This standby may have replaced the mark of an earlier one, and outlasts it if it is long.
+        let is_brief = began.is_some_and(|began| env.now < began + longest_silence(env));
+        self.mark_expires = is_brief.then(|| env.now + longest_silence(env));
+        let mark = if is_brief {
+            self.marks = (self.marks + 1) % StandbyMark::ENDINGS;
+            StandbyMark::Ended(self.marks)
+        } else if is_on {
+            StandbyMark::On
+        } else {
+            StandbyMark::None
+        };
+        let others = members.views().live().filter(|it| it.name() != env.own_name());
+        let first = others.filter(|it| !it.is_standby()).map(|it| it.name()).take(TOLD_FIRST);
+        let first = Vec::from_iter(first);
+        env.actions.extend(env.protocol.set_standby_mark(mark, &first));
     }
+
+    /// Removes an expired mark. The timer of the protocol period is frequent enough for this.
+    #[inline]
+    pub(crate) fn expire_mark(&mut self, env: &mut Env) {
+        if self.mark_expires.take_if(|expires| *expires <= env.now).is_some() {
+            env.actions.extend(env.protocol.set_standby_mark(StandbyMark::None, &[]));
+        }
+    }
+}
+
+/// After a longer silence, this node steps back anyway.
+fn longest_silence(env: &Env) -> Duration {
+    env.protocol.tolerated_pause() + 2 * env.protocol.probe_interval()
 }

@@ -98,7 +98,7 @@ impl Findings {
                 else => {}
             }
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }
 

@@ -131,7 +131,9 @@ impl LeaderWatch {
     /// Follows the leader of the members that `keep` accepts, as [`Members::filter`] does.
     ///
     /// `keep` may read anything, such as the members' keys. The watch asks it again for each member
-    /// when the members change, and when its results are a second old.
+    /// when the members change, and when its results are a second old. The lead follows its results
+    /// without a wait for `stable_for`. If `keep` owns a [`Node`] or its `Kv`, the watch keeps that
+    /// node running.
     #[must_use]
     pub fn among(self, keep: impl Fn(&MemberInfo) -> bool + Send + Sync + 'static) -> Self {
         Self { filter: Some(Arc::new(keep)), filtered: None, ..self }

@@ -29,7 +29,7 @@ async fn time_without_lead(node: &Node, expected: usize, length: Duration) -> Du
     without
 }
 
-fn split(network: &Network, first: u8, count: u8) {
+pub(super) fn split(network: &Network, first: u8, count: u8) {
     (1..=first).for_each(|one| (first + 1..=count).for_each(|it| network.cut(addr(one), addr(it))));
 }
 
@@ -216,4 +216,25 @@ async fn last_survivor_leads_only_after_a_long_isolation() {
     network.heal_all();
     until(last, "contact", |members| !members.is_isolated()).await;
     assert_eq!(time_without_lead(last, 1, 2 * STABLE).await, 2 * STABLE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn short_cut_makes_no_second_leader_in_a_small_cluster() {
+    for size in [2, 3] {
+        let network = Network::new();
+        let nodes = stable_cluster(&network, size).await;
+        split(&network, size - 1, size);
+        let last = nodes.last().unwrap();
+        assert_eq!(time_without_lead(last, 1, 15 * SECOND).await, 15 * SECOND, "{size}");
+        sleep(STABLE).await;
+        assert!(last.members().is_leader(STABLE, 1), "{size}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn survivor_of_a_crash_leads_at_once_and_for_good() {
+    let nodes = stable_cluster(&Network::new(), 2).await;
+    nodes[0].abort().await;
+    sleep(2 * SECOND).await;
+    assert_eq!(time_without_lead(&nodes[1], 1, 3 * STABLE).await, Duration::ZERO);
 }

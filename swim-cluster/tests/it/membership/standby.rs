@@ -6,6 +6,7 @@ use swim_cluster::{EventItem, Node, NodeBuilder, Options};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
 
+use super::leader::split;
 use crate::support::{Buffered, alive, builder, cluster, cluster_of, options, until};
 
 const STABLE: Duration = Duration::from_secs(10);
@@ -88,7 +89,7 @@ async fn standby_leaves_no_trace_in_the_view() {
     sleep(SECOND).await;
     assert!(traffic().await > before + 10);
     nodes[0].set_standby(false).await.unwrap();
-    sleep(SECOND).await;
+    sleep(STABLE).await;
     // The higher incarnation can take a byte.
     assert!(traffic().await <= before + 1);
 }
@@ -109,6 +110,36 @@ async fn brief_standby_reaches_all_members() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn standby_that_a_cut_has_hidden_passes_the_lead_on() {
+    for (size, millis) in [(3, 50), (5, 1_200)] {
+        let network = Network::new();
+        let nodes = stable_cluster(&network, size).await;
+        split(&network, 1, size);
+        for _ in 0..2 {
+            nodes[0].set_standby(true).await.unwrap();
+            sleep(Duration::from_millis(millis / 2)).await;
+            nodes[0].set_standby(false).await.unwrap();
+        }
+        network.heal_all();
+        sleep(2 * SECOND).await;
+        assert_eq!(lasting_leaders(&nodes, STABLE / 2).await, ["n2"], "{size}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn some_member_leads_while_all_drain_in_turn() {
+    let nodes = stable_cluster(&Network::new(), 5).await;
+    let mut seen = Vec::new();
+    for node in nodes.iter().rev() {
+        node.set_standby(true).await.unwrap();
+        seen.extend(lasting_leaders(&nodes, SECOND).await);
+        node.set_standby(false).await.unwrap();
+    }
+    seen.extend(lasting_leaders(&nodes, 2 * STABLE).await);
+    assert!(seen.iter().all(|names| names.len() == 2) && seen.last().unwrap() == "n1", "{seen:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn first_member_after_standby_leads_at_once() {
     let network = Network::new();
     let nodes = cluster_in_standby(&network).await;
@@ -125,12 +156,12 @@ async fn standbys_that_end_together_make_one_leader() {
     for gap in (0..2_000).step_by(100).map(Duration::from_millis) {
         let network = Network::new();
         let nodes = cluster_in_standby(&network).await;
-        nodes.iter().for_each(|node| network.set_delay(node.local_addr(), SECOND / 20));
+        nodes.iter().for_each(|node| network.set_delay(node.local_addr(), SECOND / 100));
         nodes[1].set_standby(false).await.unwrap();
         sleep(gap).await;
         nodes[0].set_standby(false).await.unwrap();
         let seen = lasting_leaders(&nodes, STABLE + 2 * SECOND).await;
-        assert!(!seen.concat().contains('+') && seen.last().unwrap() == "n1", "{gap:?}: {seen:?}");
+        assert!(seen == ["n1"] || seen == ["n2", "n1"], "{gap:?}: {seen:?}");
     }
 }
 

@@ -1,7 +1,8 @@
 //! The profile of this node itself: address, metadata, and the incarnation that versions them.
 
-use crate::engine::Engine;
+use crate::engine::message::Dest;
 use crate::engine::output::{Output, Profile};
+use crate::engine::{Engine, MemberIdx};
 use crate::member::Incarnation;
 use crate::time::Time;
 
@@ -16,13 +17,24 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Like [`update_profile`](Self::update_profile), but only by gossip. The update then shares
-    /// its packets with a refutation that is under way.
-    pub(crate) fn gossip_profile<O: Output<P>>(&mut self, now: Time, profile: P, out: &mut O) {
+    /// Like [`update_profile`](Self::update_profile), but only the members in `first` receive it at
+    /// once. For the others, it shares its packets with a refutation that is under way.
+    pub(crate) fn gossip_profile<O: Output<P>>(
+        &mut self,
+        now: Time,
+        profile: P,
+        first: &[MemberIdx],
+        out: &mut O,
+    ) {
         self.start(now, out);
         if self.membership.leave.is_none() {
             self.records(out).change_profile(profile);
-            self.gossiper(out).enqueue_own(now);
+            let me = self.cx.table.me;
+            let mut gossiper = self.gossiper(out);
+            gossiper.enqueue_own(now);
+            for &member in first {
+                gossiper.send_record(me, Dest::Member(member));
+            }
         }
     }
 

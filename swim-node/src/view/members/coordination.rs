@@ -35,7 +35,7 @@ impl Members {
     /// `stable_for`. `None` if there is none, as after the start of this node. O(n).
     ///
     /// A member in [standby](MemberInfo::is_standby) does not lead. Afterwards it waits for
-    /// `stable_for`, unless all other members were in standby too. A node that has been
+    /// `stable_for` before it takes the lead from another. A node that has been
     /// [isolated](Self::is_isolated) for the tolerated pause plus `stable_for` counts only itself.
     ///
     /// To decide whether this node leads, call [`is_leader`](Self::is_leader), which also checks
@@ -71,6 +71,7 @@ impl Members {
             && (!self.is_successor(stable_for)
                 || self.side_with(self.count(MemberState::Alive)).has_quorum(expected))
             && !self.awaits_verdicts(stable_for)
+            && !self.doubts_own_verdict(stable_for)
     }
 
     /// Returns true if this node has just become the successor, among several deaths.
@@ -89,25 +90,35 @@ impl Members {
     /// Returns the lowest number of members that were live at once, within this time until now.
     fn fewest_live(&self, within: Duration) -> usize {
         let now = self.lease.as_ref().map(Lease::now);
-        // Each change of the count, by its age.
-        let mut changes = Vec::new();
+        // The count at the start of that time, and each later change by its age.
+        let (mut count, mut recent) = (0_isize, Vec::new());
+        let mut note = |age: Duration, change| match age < within {
+            true => recent.push((age, change)),
+            false => count += change,
+        };
+        let start = now.and_then(|now| now.checked_sub(within));
+        let mut unchanged = 0;
         for member in self.views().iter() {
             let live = member.state.is_live();
             let Some((observed, now)) = member.presence.observed().zip(now) else {
-                changes.extend(live.then(|| (member.live_for(), 1)));
+                note(member.live_for(), isize::from(live));
                 continue;
             };
+            // A leader's watch asks ten times a second, and most members take this path.
+            if Some(observed.live_since) <= start {
+                unchanged += isize::from(live);
+                continue;
+            }
             let age = |at| now.saturating_duration_since(at);
-            changes.extend(live.then(|| (age(observed.live_since), 1)));
+            note(age(observed.live_since), isize::from(live));
             for &[start, end] in observed.former() {
-                changes.extend([(age(start), 1), (age(end), -1)]);
+                note(age(start), 1);
+                note(age(end), -1);
             }
         }
-        let (mut recent, old): (Vec<_>, Vec<_>) =
-            changes.iter().partition(|(age, _)| *age < within);
+        count += unchanged;
         // The oldest first, and a return before an end at the same time.
         recent.sort_unstable_by_key(|&change| Reverse(change));
-        let mut count: isize = old.iter().map(|(_, change): &(Duration, isize)| change).sum();
         let mut fewest = count;
         for (_, change) in recent {
             count += change;

@@ -1,16 +1,25 @@
 //! Finds the leader of a snapshot: the first member by name that is stable and not in standby.
-//!
-//! Idle watches ask ten times a second, so the usual case reads only the first member.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use swim_core::MemberState;
 
 use super::Members;
 use crate::view::member_view::MemberView;
 
-/// Standbys that end within this time count as ending together, and the names decide. Each member
-/// sees its own end first. So it is stricter with itself, and a doubt leaves no leader, never two.
-const OWN_TIE: Duration = Duration::from_millis(300);
-const OTHERS_TIE: Duration = Duration::from_millis(1_300);
+/// Standbys that end within this time count as ending together, and the names decide.
+const TIE: Duration = Duration::from_millis(300);
+/// The wait for the lead grows by this factor beyond a tie. Members measure the gap differently, so
+/// a sudden step would leave two leaders or none for the whole wait.
+const WAIT_PER_GAP: u32 = 10;
+
+/// The present isolation of this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::view) struct Silence {
+    /// When the node has noticed it.
+    pub(in crate::view) noticed: Instant,
+    pub(in crate::view) tolerated_pause: Duration,
+}
 
 impl Members {
     pub(super) fn find_leader(&self, stable_for: Duration) -> Option<&MemberView> {
@@ -23,33 +32,40 @@ impl Members {
             return self.views().get(local.name()).filter(|it| !it.is_standby());
         }
         let mut longest = None;
-        self.candidates().find(|member| {
-            if member.live_for() < stable_for {
-                return false;
-            }
+        self.candidates(stable_for).find(|member| {
             let Some(back_for) = member.since_standby().filter(|it| *it < stable_for) else {
                 return true;
             };
-            // It may lead early if no other member can have led before it.
-            let tie = if member.name == self.local { OWN_TIE } else { OTHERS_TIE };
-            *longest.get_or_insert_with(|| self.longest_without_standby()) <= back_for + tie
+            // The member that is back for longest never waits, so some member leads.
+            let longest = longest.get_or_insert_with(|| self.longest_without_standby(stable_for));
+            let gap = longest.saturating_sub(back_for + TIE);
+            back_for >= gap.saturating_mul(WAIT_PER_GAP)
         })
     }
 
-    fn candidates(&self) -> impl Iterator<Item = &MemberView> {
-        self.views().live().filter(|member| !member.is_standby())
+    fn candidates(&self, stable_for: Duration) -> impl Iterator<Item = &MemberView> {
+        self.views().live().filter(move |it| !it.is_standby() && it.live_for() >= stable_for)
     }
 
-    fn longest_without_standby(&self) -> Duration {
-        let times = self.candidates().map(|it| it.since_standby().unwrap_or(Duration::MAX));
-        times.max().unwrap_or_default()
+    fn longest_without_standby(&self, stable_for: Duration) -> Duration {
+        let times = self.candidates(stable_for).map(|it| it.since_standby());
+        times.map(|time| time.unwrap_or(Duration::MAX)).max().unwrap_or_default()
     }
 
-    /// An isolated node declares nobody dead, so the other members would stay its leaders for good.
+    /// An isolated node may declare nobody dead, so the others would stay its leaders for good.
     fn is_last_survivor(&self, stable_for: Duration) -> bool {
-        let Some((since, lease)) = self.outlasts_pause.zip(self.lease.as_ref()) else {
-            return false;
-        };
-        lease.now().checked_duration_since(since).is_some_and(|time| time >= stable_for)
+        self.silence.zip(self.lease.as_ref()).is_some_and(|(silence, lease)| {
+            let lasted = lease.now().saturating_duration_since(silence.noticed);
+            lasted >= silence.tolerated_pause.saturating_add(stable_for)
+        })
+    }
+
+    /// Returns true during a short isolation in which this node has declared an earlier member dead.
+    /// The fault may be its own, and that member may still lead.
+    pub(super) fn doubts_own_verdict(&self, stable_for: Duration) -> bool {
+        let Some(Silence { noticed, .. }) = self.silence else { return false };
+        let mut earlier = self.views().iter().take_while(|it| it.name < self.local);
+        !self.is_last_survivor(stable_for)
+            && earlier.any(|it| it.state == MemberState::Dead && it.changed_at() >= Some(noticed))
     }
 }

@@ -21,6 +21,7 @@ use crate::view::lease::Lease;
 use crate::view::member_info::MemberInfo;
 use crate::view::member_view::MemberView;
 use failed::FailedList;
+pub(super) use leader::Silence;
 use records::Records;
 use views::MemberViews;
 
@@ -71,8 +72,7 @@ pub struct Members {
     counts: [usize; STATES.len()],
     /// Whether this node receives nothing from other members.
     is_isolated: bool,
-    /// From when on the present isolation is longer than the tolerated pause.
-    outlasts_pause: Option<Instant>,
+    silence: Option<Silence>,
     /// Rises when a member's standby begins or ends, which causes no event.
     standby_changes: u64,
     /// `None` instead of an empty map.
@@ -103,7 +103,7 @@ impl Members {
             local: Arc::clone(&local.name),
             counts: [0; STATES.len()],
             is_isolated: false,
-            outlasts_pause: None,
+            silence: None,
             standby_changes: 0,
             impairments: None,
             has_stopped: false,
@@ -283,8 +283,8 @@ impl Members {
         self.standby_changes
     }
 
-    pub(super) fn set_outlasts_pause(&mut self, from: Option<Instant>) {
-        self.outlasts_pause = from;
+    pub(super) fn set_silence(&mut self, silence: Option<Silence>) {
+        self.silence = silence;
     }
 
     pub(super) fn set_isolated(&mut self, is_isolated: bool) {
