@@ -2,6 +2,8 @@
 //!
 //! Without the variable `NOTIFY_SOCKET`, and on other systems than Linux, nothing is sent.
 
+mod socket;
+
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use std::{env, fs};
@@ -10,6 +12,8 @@ use swim_admin::routes::reload::ReloadBody;
 use swim_cli::output::printable;
 use swim_cluster::Node;
 use tokio::time;
+
+use socket::notify;
 
 /// The parts of the line that `systemctl status` shows. Each notification replaces the whole line.
 struct Status {
@@ -26,10 +30,10 @@ static STATUS: Mutex<Status> =
 /// The start does not wait for the join. systemd would otherwise kill an agent whose seeds are
 /// down, and the boot of its host would wait for them.
 pub(crate) async fn supervise(node: Node) {
-    send_status("READY=1\n", |_| {});
+    send_status(&[("READY", "1")], |_| {});
     let report_join = async {
         if node.joined().await.is_ok() {
-            send_status("", |status| status.membership = "joined the cluster");
+            send_status(&[], |status| status.membership = "joined the cluster");
         }
     };
     let feed_watchdog = async {
@@ -39,14 +43,14 @@ pub(crate) async fn supervise(node: Node) {
             // A pause can begin just before a message is due, and the agent needs time to resume.
             let needed = info.tolerate_pause + 2 * interval;
             if needed > limit {
-                notify(&format!("WATCHDOG_USEC={}\nWATCHDOG=1", needed.as_micros()));
+                notify(&[("WATCHDOG_USEC", &needed.as_micros().to_string()), ("WATCHDOG", "1")]);
             } else {
-                notify("WATCHDOG=1");
+                notify(&[("WATCHDOG", "1")]);
             }
             time::sleep(interval).await;
         }
     };
-    tokio::join!(report_join, feed_watchdog);
+    tokio::join!(report_join, feed_watchdog, socket::repeat_unsent());
 }
 
 /// Reports the result of a reload: the settings that need a restart, or why it was rejected.
@@ -55,7 +59,7 @@ pub(crate) async fn supervise(node: Node) {
 /// in the file `reload` of its first `RuntimeDirectory`, and fails unless that line is `ok`.
 pub(crate) fn report_reload(result: &Result<ReloadBody, String>) {
     let (text, line) = describe_reload(result);
-    send_status("", |status| status.last_reload = Some(text));
+    send_status(&[], |status| status.last_reload = Some(text));
     if env::var_os("NOTIFY_SOCKET").is_some()
         && let Some(directories) = env::var_os("RUNTIME_DIRECTORY")
         && let Some(directory) = env::split_paths(&directories).next()
@@ -84,55 +88,24 @@ fn describe_reload(result: &Result<ReloadBody, String>) -> (String, &'static str
     }
 }
 
-/// Changes the status, and sends it after the other `lines` of a notification.
-fn send_status(lines: &str, change: impl FnOnce(&mut Status)) {
+/// Changes the status, and sends it after the `other` variables of a notification.
+fn send_status(other: &[(&'static str, &str)], change: impl FnOnce(&mut Status)) {
     let mut status = STATUS.lock().unwrap_or_else(PoisonError::into_inner);
     change(&mut status);
     let reload = status.last_reload.as_ref().map(|text| format!("; {}", printable(text)));
-    notify(&format!("{lines}STATUS={}{}", status.membership, reload.unwrap_or_default()));
+    let line = format!("{}{}", status.membership, reload.unwrap_or_default());
+    notify(&[other, &[("STATUS", &line)]].concat());
 }
 
 /// Reports that the agent has begun to stop.
 pub(crate) fn report_stop() {
-    notify("STOPPING=1\nSTATUS=leaving the cluster");
-}
-
-#[cfg(target_os = "linux")]
-fn notify(message: &str) {
-    if let Some(address) = env::var_os("NOTIFY_SOCKET")
-        && let Err(error) = send(&address, message)
-    {
-        tracing::warn!("cannot notify systemd at NOTIFY_SOCKET: {error}");
-    }
-}
-
-/// Sends on a socket that stays open. `sd_notify` opens one for each message, so the watchdog would
-/// kill an agent that is short of file descriptors.
-#[cfg(target_os = "linux")]
-fn send(address: &std::ffi::OsStr, message: &str) -> std::io::Result<usize> {
-    use std::os::linux::net::SocketAddrExt as _;
-    use std::os::unix::net::{SocketAddr, UnixDatagram};
-    use std::sync::OnceLock;
-
-    static SOCKET: OnceLock<UnixDatagram> = OnceLock::new();
-    let socket = match SOCKET.get() {
-        Some(socket) => socket,
-        None => UnixDatagram::unbound().map(|socket| SOCKET.get_or_init(|| socket))?,
-    };
-    let address = match address.as_encoded_bytes() {
-        [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
-        _ => SocketAddr::from_pathname(address)?,
-    };
-    socket.send_to_addr(format!("{message}\n").as_bytes(), &address)
+    notify(&[("STOPPING", "1"), ("STATUS", "leaving the cluster")]);
 }
 
 #[cfg(target_os = "linux")]
 fn watchdog_limit() -> Option<Duration> {
     sd_notify::watchdog_enabled().filter(|limit| !limit.is_zero())
 }
-
-#[cfg(not(target_os = "linux"))]
-fn notify(_message: &str) {}
 
 #[cfg(not(target_os = "linux"))]
 fn watchdog_limit() -> Option<Duration> {

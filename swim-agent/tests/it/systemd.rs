@@ -48,6 +48,31 @@ fn start_is_reported_before_the_join() {
 }
 
 #[test]
+fn full_socket_delays_only_the_notifications() {
+    let path = directory("notify-full").join("socket");
+    let socket = UnixDatagram::bind(&path).unwrap();
+    socket.set_nonblocking(true).unwrap();
+    let other_service = || {
+        let sender = UnixDatagram::unbound().unwrap();
+        sender.set_nonblocking(true).unwrap();
+        sender.send_to(b"OTHER=1", &path)
+    };
+    while other_service().is_ok() {}
+    let config = file("notify-full.toml", "");
+    let mut command = swim(&["agent", "--bind=127.0.0.1:0", "--http-addr=127.0.0.1:0"]);
+    command.args(["--name", "a", "--config", &config]).env("NOTIFY_SOCKET", &path);
+    let agent = Agent::of("a", command);
+    agent.until_log("cannot notify systemd");
+    // The reasons for which this file is rejected do not fit into one message.
+    let keys = ["data_dir", "tls_ca", "tls_cert", "tls_key", "tls_crl", "keyring_file"];
+    let long = "/ä".repeat(400);
+    fs::write(&config, keys.map(|key| format!("{key} = '{long}'\n")).concat()).unwrap();
+    assert!(agent.run(&["reload"]).stderr.len() > 4_096);
+    let message = expect(&socket, "READY=1");
+    assert!(message.contains("rejected the new") && message.len() < 4_096, "{message}");
+}
+
+#[test]
 fn watchdog_is_raised_and_never_lowered() {
     for (pause, message) in [("1m", "WATCHDOG_USEC=62000000\nWATCHDOG=1\n"), ("0s", "WATCHDOG=1\n")]
     {
