@@ -7,6 +7,8 @@ mod listener;
 pub(crate) mod sockets;
 #[cfg(unix)]
 mod unix_socket;
+#[cfg(target_os = "linux")]
+mod vanished;
 
 use std::net::IpAddr;
 use std::pin::pin;

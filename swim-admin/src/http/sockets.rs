@@ -120,6 +120,8 @@ impl Socket {
         match self {
             Self::Tcp(listener) => listener.poll_accept(context).map_ok(|(stream, from)| {
                 without_delay(&stream);
+                #[cfg(target_os = "linux")]
+                let stream = super::vanished::CheckedStream::new(stream);
                 (Box::new(stream) as _, Some(from.ip()))
             }),
             Self::Later(binding) => {

@@ -1,0 +1,196 @@
+//! Ends a connection whose client has vanished without closing it.
+//!
+//! A stream's comments fit into the socket's buffer, so its writes go on succeeding while the kernel
+//! retransmits for a quarter of an hour. `TCP_USER_TIMEOUT` would also end a client that is alive
+//! and has stopped reading. So this asks the kernel when the client has last acknowledged anything.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use rustix::net::{
+    AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with,
+    sockopt,
+};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::time::Instant;
+
+/// Time without an acknowledgement after which a client counts as gone.
+const MAX_SILENCE_MS: u32 = 60_000;
+/// Least time between two checks. Short connections have none.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Sizes of `nlmsghdr`, `inet_diag_req_v2` and `inet_diag_msg`; see sock_diag(7).
+const HEADER_LEN: usize = 16;
+const REQUEST_LEN: usize = 56;
+const ANSWER_LEN: usize = 72;
+const SOCK_DIAG_BY_FAMILY: u16 = 20;
+const INET_DIAG_INFO: u16 = 2;
+
+/// A connection whose writes fail when its client is gone.
+pub(super) struct CheckedStream {
+    stream: TcpStream,
+    checked: Instant,
+}
+
+impl CheckedStream {
+    pub(super) fn new(stream: TcpStream) -> Self {
+        Self { stream, checked: Instant::now() }
+    }
+
+    fn check(&mut self) -> io::Result<()> {
+        if self.checked.elapsed() < CHECK_INTERVAL {
+            return Ok(());
+        }
+        self.checked = Instant::now();
+        match ask_kernel(&self.stream) {
+            Ok(state) if state.has_vanished() => {
+                // The kernel would otherwise go on sending what is in the buffer.
+                let _ = sockopt::set_socket_linger(&self.stream, Some(Duration::ZERO));
+                return Err(io::ErrorKind::TimedOut.into());
+            }
+            // A sandbox may forbid netlink, or the process may be short of descriptors.
+            asked => {
+                let timeout = if asked.is_ok() { 0 } else { MAX_SILENCE_MS };
+                let _ = sockopt::set_tcp_user_timeout(&self.stream, timeout);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The fields of `tcp_info` that show whether the peer answers.
+#[derive(Debug, PartialEq)]
+struct TcpState {
+    retransmits: u8,
+    /// Unanswered probes of a full window. An alive client gets one only every two minutes.
+    probes: u8,
+    last_ack_ms: u32,
+}
+
+impl TcpState {
+    fn has_vanished(&self) -> bool {
+        self.last_ack_ms >= MAX_SILENCE_MS && (self.retransmits > 1 || self.probes > 1)
+    }
+
+    fn parse(answer: &[u8]) -> Option<Self> {
+        let number =
+            |bytes: &[u8], at: usize| Some(u16::from_ne_bytes(*bytes.get(at..)?.first_chunk()?));
+        if number(answer, 4)? != SOCK_DIAG_BY_FAMILY {
+            return None;
+        }
+        // Each attribute begins with its length and its type.
+        let mut attributes = answer.get(HEADER_LEN + ANSWER_LEN..)?;
+        while number(attributes, 2)? != INET_DIAG_INFO {
+            let len = usize::from(number(attributes, 0)?).max(4);
+            attributes = attributes.get(len.next_multiple_of(4)..)?;
+        }
+        let info = attributes.get(4..)?;
+        let last_ack_ms = u32::from_ne_bytes(*info.get(56..)?.first_chunk()?);
+        Some(Self { retransmits: info[2], probes: info[3], last_ack_ms })
+    }
+}
+
+/// The kernel answers within the call, so this does not block.
+fn ask_kernel(stream: &TcpStream) -> io::Result<TcpState> {
+    let (domain, flags) = (AddressFamily::NETLINK, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK);
+    let socket = socket_with(domain, SocketType::DGRAM, flags, Some(netlink::SOCK_DIAG))?;
+    send(&socket, &request(stream.local_addr()?, stream.peer_addr()?), SendFlags::empty())?;
+    let mut answer = [0; 1_024];
+    let (len, _) = recv(&socket, &mut answer, RecvFlags::empty())?;
+    TcpState::parse(&answer[..len]).ok_or_else(|| io::ErrorKind::Unsupported.into())
+}
+
+fn request(local: SocketAddr, peer: SocketAddr) -> Vec<u8> {
+    const NLM_F_REQUEST: u16 = 1;
+    const IPPROTO_TCP: u8 = 6;
+    let family = if local.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+    let octets = |address: SocketAddr| match address.ip() {
+        IpAddr::V4(ip) => (u128::from(ip.to_bits()) << 96).to_be_bytes(),
+        IpAddr::V6(ip) => ip.octets(),
+    };
+    let interface = if let SocketAddr::V6(peer) = peer { peer.scope_id() } else { 0 };
+    [
+        &((HEADER_LEN + REQUEST_LEN) as u32).to_ne_bytes()[..],
+        &SOCK_DIAG_BY_FAMILY.to_ne_bytes(),
+        &NLM_F_REQUEST.to_ne_bytes(),
+        // The sequence number and the sender.
+        &[0; 8],
+        &[family.as_raw() as u8, IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 0],
+        // All states.
+        &[0xff; 4],
+        &local.port().to_be_bytes(),
+        &peer.port().to_be_bytes(),
+        &octets(local),
+        &octets(peer),
+        &interface.to_ne_bytes(),
+        // Any cookie.
+        &[0xff; 8],
+    ]
+    .concat()
+}
+
+impl AsyncRead for CheckedStream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(context, buffer)
+    }
+}
+
+impl AsyncWrite for CheckedStream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.check()?;
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn only_unanswered_packets_show_a_vanished_client() {
+        for (retransmits, probes, last_ack_ms, has_vanished) in [
+            (8, 0, 61_000, true),
+            (0, 2, 200_000, true),
+            (8, 0, 59_000, false),
+            (0, 1, 119_000, false),
+        ] {
+            let state = TcpState { retransmits, probes, last_ack_ms };
+            assert_eq!(state.has_vanished(), has_vanished, "{state:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn kernel_reports_the_age_of_the_last_ack() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let _client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (stream, _) = listener.accept().await.unwrap();
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        let Ok(state) = ask_kernel(&stream) else {
+            eprintln!("SKIPPED: this machine has no sock_diag");
+            return assert_ne!(std::env::var("SWIM_REQUIRE").as_deref(), Ok("1"));
+        };
+        assert!(state.last_ack_ms >= 30 && !state.has_vanished(), "{state:?}");
+    }
+}
