@@ -178,6 +178,19 @@ fn consul_api_has_the_access_rules_of_ours() {
 }
 
 #[test]
+fn deregistration_at_the_wrong_agent_names_the_right_one() {
+    let [a, b] = Agent::group(["a", "b"], &["--consul-listen=127.0.0.1:0", "--consul-writes"]);
+    b.ok(&["service", "add", "web", "--port=80", "--check-ttl=1h"]);
+    until("a knows it", || a.ok(&["services"]).contains("web"));
+    for (kind, id) in [("service", "web"), ("check", "service:web")] {
+        receive(send(&a, &format!("PUT /v1/agent/{kind}/deregister/{id}"), ""));
+        let line = a.until_log(&format!("this agent has no {kind} {id:?}"));
+        assert!(line.contains(r#"such as ["b"]"#), "{line}");
+    }
+    assert!(b.ok(&["services"]).contains("web"));
+}
+
+#[test]
 fn writes_to_consul_api_follow_its_access_rules() {
     assert_fails(&run(&["agent", "--consul-writes"]), 2, "--consul-listen");
     let token = file("consul-writes-token", "a-secret-of-some-length\n");

@@ -24,6 +24,8 @@ use crate::view::index::Index;
 
 /// Longest wait until the index shows a change. The change applies in any case.
 const MAX_LAG: Duration = Duration::from_secs(1);
+/// Most agents that a warning names. Each host may have an instance with the same ID.
+const NAMED_OWNERS: usize = 3;
 
 type Done = Result<(), Refusal>;
 
@@ -54,13 +56,28 @@ pub(super) async fn deregister(State(api): State<Api>, Path(id): Path<String>, u
     let editing = api.editing.lock(&id).await;
     let old = api.catalog.own_service(&id);
     match api.catalog.deregister(&id).await {
-        Ok(()) | Err(CatalogError::Unknown(_)) => drop(editing),
+        Ok(()) => drop(editing),
+        Err(CatalogError::Unknown(_)) => warn_of_other_owner(&api, "service", &id, &id),
         Err(error) => return Err(error.into()),
     }
     if let Some(old) = old {
         wait_until_listed(&api, &old.service).await;
     }
     Ok(())
+}
+
+/// Logs that a deregistration has done nothing, because another agent has the instance. Clients
+/// repeat the request, so it cannot fail.
+fn warn_of_other_owner(api: &Api, kind: &str, id: &str, instance: &str) {
+    let (all, own) = (api.catalog.listings(None), api.catalog.node().name());
+    let owners = all.iter().filter(|it| it.id() == instance && it.member() != own);
+    let owners = Vec::from_iter(owners.map(|it| it.member().to_owned()).take(NAMED_OWNERS));
+    if !owners.is_empty() {
+        tracing::warn!(
+            "nothing was deregistered, because this agent has no {kind} {id:?}: send the request \
+             to the agent that has the instance, such as {owners:?}"
+        );
+    }
 }
 
 pub(super) async fn register_check(State(api): State<Api>, uri: Uri, body: Bytes) -> Done {
@@ -91,7 +108,12 @@ pub(super) async fn deregister_check(
     }
     // Several services may have a check with this ID.
     let has_check = |own: &OwnService| own.checks.iter().any(|check| check.id == id);
-    for found in api.catalog.each_own_service(None, Right::Full).filter(has_check) {
+    let owners = Vec::from_iter(api.catalog.each_own_service(None, Right::Full).filter(has_check));
+    if let (Some(service), []) = (id.strip_prefix("service:"), &owners[..]) {
+        let numbered = service.rsplit_once(':').filter(|(_, number)| number.parse::<u8>().is_ok());
+        warn_of_other_owner(&api, "check", &id, numbered.map_or(service, |(service, _)| service));
+    }
+    for found in owners {
         let editing = api.editing.lock(found.service.id()).await;
         let Some(own) = api.catalog.own_service(found.service.id()) else { continue };
         let mut service = with_check_ids(&own);
