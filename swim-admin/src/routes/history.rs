@@ -47,8 +47,8 @@ pub struct ProbeBody {
     pub asked_ms: u64,
     pub relays: Vec<RelayBody>,
     /// State of the ping by stream, or `null` if there was none. `failing` has a reason. `ok` means
-    /// that the ping was delivered but not answered in time. `waiting` means that it was not
-    /// delivered.
+    /// that the ping was delivered but not answered in time. `waiting` means that the stream had
+    /// not ended, whether the host had accepted it or not.
     pub stream: Option<PathBody>,
     /// Whether the agent received nothing from any member. The fault may then be its own.
     pub silence: bool,

@@ -70,6 +70,7 @@ fn service_stays_listed_when_its_last_member_dies() {
     assert_eq!(a.get("/v1/services")["instances"], json!([]));
     assert!(rows(&a, &["--healthy"]).is_empty());
     assert!(a.ok(&["info"]).contains("1 member dead, 1 service without a live member"));
+    assert!(a.ok(&["info"]).contains(" 1, with 0 of 0 instances failing, and 1 service without"));
     let change = "db on b  passing -> critical (its member is dead)";
     until("the history has it", || a.ok(&["info", "b"]).contains(change));
     assert!(a.ok(&["info", "b"]).contains("services\n  critical     db"));

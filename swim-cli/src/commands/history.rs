@@ -91,7 +91,8 @@ fn probe_text(probe: &ProbeBody) -> String {
     if let Some(stream) = &probe.stream {
         let why = stream.why.as_deref().unwrap_or(match stream.state.as_str() {
             "ok" => "accepted, no answer",
-            _ => "not accepted",
+            // The host of a frozen process accepts the connection too.
+            _ => "no answer so far",
         });
         let _ = write!(text, "; stream: {}", output::printable(why));
     }

@@ -121,7 +121,12 @@ fn watch(info: &InfoBody) -> String {
 pub(crate) fn services(summary: swim_catalog::Summary) -> String {
     let swim_catalog::Summary { services, instances, failing, lost, stale, .. } = summary;
     let age = if stale { " (old: the agent is isolated)" } else { "" };
-    let lost = if lost > 0 { format!(", and {lost} without a live member") } else { String::new() };
+    // The lists of services have the lost ones too.
+    let services = services + lost;
+    let lost = match lost {
+        0 => String::new(),
+        _ => format!(", and {} without a live member", output::count(lost, "service")),
+    };
     format!("{services}, with {failing} of {instances} instances failing{lost}{age}")
 }
 
