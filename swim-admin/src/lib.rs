@@ -127,6 +127,8 @@ pub struct EndpointSettings {
     pub access: watch::Sender<Access>,
     /// Why the last reload has failed. The text may quote the configuration.
     pub failed_reload: watch::Sender<Option<String>>,
+    /// The given settings of the agent as text, without secrets.
+    pub given: watch::Sender<std::collections::BTreeMap<String, String>>,
     /// [`swim_cluster::Options::event_limit`]. It limits the size of request bodies.
     pub event_limit: usize,
     /// Whether `/readyz` responds with 503 while the agent is isolated.

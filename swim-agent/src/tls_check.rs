@@ -38,7 +38,7 @@ pub(crate) fn run(Args { mut flags }: Args) -> Result<(), Failure> {
             Failure::Several(rejected.report.lines(errors))
         }
     });
-    let Loaded { settings, tls, mut warnings } = loaded?;
+    let Loaded { settings, tls, mut warnings, .. } = loaded?;
     let (tls, path) =
         tls.zip(settings.tls_cert).expect("valid settings for QUIC have a certificate");
     let (identity, path) = (tls.identity(), path.display());

@@ -10,6 +10,9 @@ use crate::event::{Event, IncomingQuery, UserEvent};
 use crate::metadata::LocalMetadata;
 use crate::outbox::Outbox;
 
+/// The payload of a ping query that members answer with their release.
+pub const VERSION_QUESTION: &str = "swim.version";
+
 /// Handles a query of any member. With `has_own_patterns`, the caller matches its patterns.
 pub(crate) fn handle_query(
     env: &mut Env,
@@ -61,6 +64,13 @@ pub(crate) fn handle_match(env: &mut Env, incoming: IncomingQuery, is_match: boo
     } else if env.is_leaving() && query.name != IncomingQuery::PING {
         decline(env, &incoming, Decline::Busy);
     } else {
+        // The answer comes first, because the ack ends the wait for this member.
+        if query.name == IncomingQuery::PING && query.payload == VERSION_QUESTION.as_bytes() {
+            let version = env!("CARGO_PKG_VERSION").as_bytes();
+            env.actions.extend(
+                env.protocol.answer_query(incoming.id, query, version).into_iter().flatten(),
+            );
+        }
         if query.ack {
             env.actions.extend(env.protocol.ack_query(incoming.id, query));
         }

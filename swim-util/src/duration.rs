@@ -12,8 +12,25 @@ const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3
 /// # Errors
 /// A message with examples. It does not repeat the text.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let millis = parse_millis(text).ok_or("expected a time such as 500ms, 5s, 2m or 1h")?;
-    Ok(Duration::from_millis(millis))
+    let expected = || format!("expected a time such as 500ms, 5s, 2m or 1h{}", hint(text));
+    parse_millis(text).map(Duration::from_millis).ok_or_else(expected)
+}
+
+/// Returns the end of an error that says what is wrong with a time. It is empty for a valid time,
+/// and for a text that does not begin with a number.
+pub fn hint(text: &str) -> String {
+    let digits = text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len());
+    let Ok(number) = text[..digits].parse::<u32>() else { return String::new() };
+    let hours =
+        |each: u64| format!("; the largest unit is h, so write {}h", each * u64::from(number));
+    match text[digits..].trim() {
+        _ if parse_millis(text).is_some() => String::new(),
+        "d" | "day" | "days" => hours(24),
+        "w" | "week" | "weeks" => hours(7 * 24),
+        "" => "; the unit is missing".to_owned(),
+        rest if rest.starts_with(['.', ',']) => "; take whole numbers, as in 1s500ms".to_owned(),
+        _ => "; the units are ms, s, m and h, without a space".to_owned(),
+    }
 }
 
 fn parse_millis(mut text: &str) -> Option<u64> {
@@ -64,6 +81,20 @@ mod tests {
         let units = ["5", "1m30", "1d", "1S", "1sec", "1µs", "1 s", " 1s", "1s ", "1m 30s"];
         for text in numbers.into_iter().chain(units) {
             assert!(parse(text).unwrap_err().starts_with("expected a time"), "{text}");
+        }
+    }
+
+    #[test]
+    fn error_names_the_mistake() {
+        for (text, hint) in [
+            ("7d", "write 168h"),
+            ("2 weeks", "write 336h"),
+            ("30", "unit is missing"),
+            ("1.5s", "whole numbers, as in 1s500ms"),
+            ("5 min", "without a space"),
+            ("soon", "2m or 1h"),
+        ] {
+            assert!(parse(text).unwrap_err().ends_with(hint), "{text}");
         }
     }
 

@@ -22,6 +22,7 @@ def use_members(client: Client, b: Agent) -> None:
     client.json("getInfo", query={"explain": "true"})
     client.json("join", body={"addresses": [b.gossip, "no port"]})
     client.json("reload")
+    client.json("getSettings")
     client.json("changeMetadata", body={"set": {"role": "db"}, "remove": ["zone"]})
     client.json("changeMetadata", 413, body={"remove": ["x" * 70_000]})
 

@@ -31,6 +31,7 @@ pub mod send_event;
 pub mod series;
 #[cfg(feature = "catalog")]
 pub mod services;
+mod settings;
 
 use std::sync::{Arc, LazyLock};
 
@@ -73,6 +74,8 @@ fn node_routes() -> Vec<Route> {
         route(GET, "/metrics", Open, metrics::metrics, metrics::describe),
         route(GET, openapi::PATH, Read, openapi::openapi, openapi::describe),
         route(GET, "/v1/info", Read, info::info, info::describe),
+        // It names the files of the host.
+        route(GET, "/v1/settings", Full, settings::settings, settings::describe),
         route(GET, "/v1/members", Read, members::members, members::describe_members),
         route(GET, "/v1/members/{name}", Read, members::member, members::describe_member),
         route(GET, "/v1/rtt", Read, rtt::rtt, rtt::describe),

@@ -20,7 +20,9 @@ pub(crate) fn report_unknown(
     }
     let key = shortened(entry.key);
     let is_in_table = entry.name != key;
-    let hint = if let Some(hint) = misplaced(&key, table) {
+    let hint = if let Some(right) = expected.iter().find(|it| **it == spelled_as_key(&key)) {
+        format!(": did you mean `{right}`?")
+    } else if let Some(hint) = misplaced(&key, table) {
         // `tls_cert` is the agent's own certificate, and `tls_cert_file` that of a check.
         match expected.iter().find(|it| it.strip_suffix("_file") == Some(&*key)) {
             Some(local) => format!(" here: did you mean `{local}`? Otherwise {hint}"),
@@ -30,8 +32,8 @@ pub(crate) fn report_unknown(
         format!(", which is a key of Serf: {instead}")
     } else if let Some(instead) = consul::replacement(&key).filter(|_| !is_in_table) {
         format!(", which is a key of Consul: {instead}")
-    } else if table.iter().any(|about| about.is_flag_only && about.key == key) {
-        format!(": only the flag --{} sets it", key.replace('_', "-"))
+    } else if table.iter().any(|about| about.is_flag_only && about.key == spelled_as_key(&key)) {
+        format!(": only the flag --{} sets it", spelled_as_key(&key).replace('_', "-"))
     } else if let Some(similar) = most_similar(&key, expected) {
         format!(": did you mean `{similar}`?")
     } else if is_in_table {
@@ -44,16 +46,23 @@ pub(crate) fn report_unknown(
 
 /// Returns where a key belongs, if it is that of a setting.
 pub(crate) fn misplaced(key: &str, table: &[&About]) -> Option<String> {
-    let key = &*key.replace('-', "_");
+    let (given, key) = (key, &*key.replace('-', "_"));
+    let it = if given == key { "it".to_owned() } else { format!("it as `{key}`") };
     if table.iter().any(|about| about.has_key(key) && about.header.is_none()) {
-        return Some("it is a setting: write it above the first [table]".to_owned());
+        return Some(format!("it is a setting: write {it} above the first [table]"));
     }
     let header = table.iter().find(|about| about.inner_keys.contains(&key))?.header?;
-    Some(format!("it is a setting of {header}: write it in that table"))
+    Some(format!("it is a setting of {header}: write {it} in that table"))
+}
+
+/// Returns the key for the spelling of a flag or a variable, such as `--data-dir` or `SWIM_DATA_DIR`.
+fn spelled_as_key(text: &str) -> String {
+    let text = text.strip_prefix("SWIM_").unwrap_or(text);
+    text.trim_start_matches('-').to_lowercase().replace('-', "_")
 }
 
 fn most_similar<'a>(key: &str, expected: &[&'a str]) -> Option<&'a str> {
-    let key = key.to_lowercase().replace('-', "_");
+    let key = spelled_as_key(key);
     let rated = expected.iter().map(|it| (strsim::normalized_damerau_levenshtein(&key, it), *it));
     let (similarity, best) = rated.max_by(|one, other| one.0.total_cmp(&other.0))?;
     (similarity >= MIN_SIMILARITY).then_some(best)

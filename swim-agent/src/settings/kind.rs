@@ -218,7 +218,8 @@ pub(crate) fn time(range: RangeInclusive<&'static str>) -> Kind<std::time::Durat
     let kind = text("TIME", move |text| {
         let time = duration::parse(if text == "0" { "0s" } else { text }).ok();
         let time = time.filter(|time| bounds.contains(time));
-        time.ok_or_else(|| format!("expected a time from {min} to {max}, such as 5s"))
+        let hint = || duration::hint(text);
+        time.ok_or_else(|| format!("expected a time from {min} to {max}, such as 5s{}", hint()))
     });
     let range = Some(format!("{min} to {max}"));
     kind.with_form(|form| (form.syntax, form.range) = (Syntax::Quantity, range))
@@ -230,7 +231,10 @@ pub(crate) fn millis() -> Kind<u64> {
         let with_unit = || u64::try_from(duration::parse(text).ok()?.as_millis()).ok();
         let expected =
             "expected milliseconds, a whole number such as 1000, or a time such as \"1s\"";
-        text.parse().ok().or_else(with_unit).ok_or_else(|| expected.to_owned())
+        text.parse()
+            .ok()
+            .or_else(with_unit)
+            .ok_or_else(|| expected.to_owned() + &duration::hint(text))
     });
     kind.with_form(|form| form.syntax = Syntax::Quantity)
 }
@@ -248,7 +252,11 @@ pub(crate) fn size(max: Option<usize>) -> Kind<usize> {
             }
             (Some(bytes @ 1..), _) => Ok(bytes),
             _ => {
-                Err("expected a number of bytes above 0, or a size such as 512KiB or 64MiB".into())
+                let expected =
+                    "expected a number of bytes above 0, or a size such as 512KiB or 64MiB";
+                let has_other_unit = number.trim().ends_with(char::is_alphabetic);
+                let hint = if has_other_unit { "; the units are B, KiB, MiB and GiB" } else { "" };
+                Err(format!("{expected}{hint}"))
             }
         }
     });

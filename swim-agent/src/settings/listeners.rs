@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use swim_admin::Access;
 use swim_admin::address::HttpAddr;
+use swim_cli::client::token_file;
 use swim_cluster::internal::{DEFAULT_PORT, Right};
 
 use crate::settings::report::{Report, Severity};
@@ -136,6 +137,14 @@ fn check_tokens(settings: &Settings, report: &mut Report) {
     }
     let files = settings.token_files();
     for (at, (key, file, _)) in files.iter().enumerate() {
+        if let Some(line) = token_file::wrapped_token(&file.tokens) {
+            let why = format!(
+                "tokens {line} and {} look like one that was wrapped, but each is valid by itself: \
+                 join the lines, or create one with `openssl rand -hex 32`",
+                line + 1
+            );
+            report.warn(report.place(key), why);
+        }
         if let Some((other, ..)) = files.iter().take(at).find(|it| it.1.overlaps(file)) {
             let why = format!("a line is also the token of {other}, and would have its rights");
             report.error(report.place(key), why);

@@ -29,12 +29,14 @@ mod serf;
 #[cfg(feature = "catalog")]
 mod services;
 mod setting;
+pub(crate) mod shown;
 mod table;
 #[cfg(test)]
 mod tests;
 mod tls;
 pub(crate) mod tokens;
 mod values;
+mod variables;
 
 use swim_cli::output::failure::Failure;
 
@@ -56,6 +58,7 @@ pub(crate) struct Loaded {
     pub(crate) settings: Settings,
     /// The certificates for QUIC; `None` with UDP and TCP.
     pub(crate) tls: Option<Tls>,
+    pub(crate) shown: shown::Shown,
     pub(crate) warnings: Vec<String>,
 }
 
@@ -130,6 +133,7 @@ fn load_files(
     let running = if let Scope::Reload(running) = scope { Some(running) } else { None };
     let sources = Sources { overrides: &overrides, entries, table: &table };
     let mut settings = TABLE.read(&sources, running, &mut report);
+    variables::warn(&sources, &mut report);
     let mut tls = None;
     // Without the file, the rules would miss settings that it has.
     if !is_unread {
@@ -144,7 +148,12 @@ fn load_files(
     if report.error_count() > 0 {
         return Err(Rejected { report: Box::new(report), log_format: settings.log_format });
     }
-    Ok(Loaded { settings, tls, warnings: report.lines(report.warnings()) })
+    Ok(Loaded {
+        settings,
+        tls,
+        shown: shown::of(&sources),
+        warnings: report.lines(report.warnings()),
+    })
 }
 
 impl From<Rejected> for Failure {

@@ -91,6 +91,11 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) fn add(&mut self, severity: Severity, mut place: Place, error: impl Into<String>) {
+        let mut error = error.into();
+        let texts = [place.value.as_deref().unwrap_or_default(), &error];
+        if severity != Severity::Warning && texts.into_iter().any(has_variable) {
+            error += " (swim expands no variables or templates)";
+        }
         // An encryption key may have been pasted in place of any value.
         let is_key = |value: &str| value.split(['"', '\'']).any(secrets::is_key);
         place.value = match place.value {
@@ -104,7 +109,7 @@ impl Report {
         if list.len() < MAX_PROBLEMS
             && !self.broken_lines.contains(&(place.file.clone(), place.line))
         {
-            list.push(Problem { place, error: error.into(), severity });
+            list.push(Problem { place, error, severity });
         }
     }
 
@@ -193,6 +198,17 @@ impl Report {
         };
         problems.into_iter().map(describe).collect()
     }
+}
+
+/// Returns whether a text has `${NAME}`, `$(NAME)`, `$NAME`, `{{ ... }}` or `<%= ... %>`.
+pub(super) fn has_variable(text: &str) -> bool {
+    let is_variable = |rest: &str| match rest.strip_prefix(['{', '(']) {
+        Some(name) => name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_'),
+        None => rest.len() > 1 && rest.bytes().take(2).all(|byte| byte.is_ascii_uppercase()),
+    };
+    text.split('$').skip(1).any(is_variable)
+        || text.contains("{{") && text.contains("}}")
+        || text.contains("<%=")
 }
 
 /// Returns the start of the first line of a text.

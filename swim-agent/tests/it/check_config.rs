@@ -1,7 +1,7 @@
 //! Tests of `swim check-config`.
 #![cfg(unix)]
 
-use crate::common::{Agent, assert_fails, file, run, stderr, stdout};
+use crate::common::{Agent, assert_fails, file, private_file, run, stderr, stdout};
 use serde_json::{Value, json};
 
 const WRONG: &str = r#"name = ""
@@ -56,6 +56,35 @@ fn check_config_reports_all_errors_at_once() {
     let last = &report["errors"][12];
     assert_eq!((&last["line"], &last["key"]), (&json!(16), &json!("protocol.indirect_probes")));
     assert_eq!(last["value"], "99");
+}
+
+#[test]
+fn common_mistake_gets_its_own_hint() {
+    for (text, code, hint) in [
+        ("data-dir = '/tmp/x'", 2, "did you mean `data_dir`?"),
+        ("SWIM_LOG_LEVEL = 'info'", 2, "did you mean `log_level`?"),
+        ("[protocol]\ndata-dir = '/tmp/x'", 2, "write it as `data_dir` above"),
+        ("failed_retention = '7d'", 2, "write 168h"),
+        ("kv_member_limit = '2MB'", 2, "the units are B, KiB"),
+        ("bind = '${POD_IP}'", 2, "swim expands no variables"),
+        ("name = '${HOSTNAME}'", 0, "looks like a variable"),
+        ("[metadata]\nzone = '{{ zone }}'", 0, "looks like a variable"),
+    ] {
+        let output = run(&["check-config", &file("mistake.toml", text)]);
+        let said = stderr(&output);
+        assert!(output.status.code() == Some(code) && said.contains(hint), "{text}: {said}");
+    }
+    let for_shell = "[[event_handlers]]\ncommand = 'echo ${SWIM_EVENT}'";
+    assert_eq!(stderr(&run(&["check-config", &file("mistake.toml", for_shell)])), "");
+}
+
+#[test]
+fn wrapped_token_gets_a_warning() {
+    let token =
+        private_file("wrapped-token", &format!("{}\n{}==\n", "x+/Y".repeat(16), "y".repeat(22)));
+    let path = file("wrapped.toml", &format!("http_token_file = {token:?}"));
+    let output = run(&["check-config", &path]);
+    assert!(output.status.success() && stderr(&output).contains("wrapped"), "{output:?}");
 }
 
 #[test]

@@ -17,6 +17,8 @@ mod common;
 mod config_directory;
 mod data_dir;
 #[cfg(feature = "catalog")]
+mod debug;
+#[cfg(feature = "catalog")]
 mod deleted_data_dir;
 mod demo;
 mod discover;
@@ -70,3 +72,4 @@ mod user_events;
 #[cfg(feature = "catalog")]
 mod verbs;
 mod verdicts;
+mod versions;

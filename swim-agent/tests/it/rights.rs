@@ -101,7 +101,8 @@ fn every_route_needs_its_right() {
         for method in operations.as_object().unwrap().keys() {
             let expected = match (method.as_str(), path.as_str()) {
                 (_, "/healthz" | "/readyz" | "/metrics") => "wrong",
-                ("get", path) if path != "/v1/keys" => "read",
+                ("get", "/v1/keys" | "/v1/settings") => "full",
+                ("get", _) => "read",
                 (_, path) if path.starts_with("/v1/services") => "service",
                 _ => "full",
             };

@@ -70,7 +70,7 @@ pub enum Format {
     /// Text for people.
     #[value(alias = "text")]
     Table,
-    /// The JSON of the HTTP API, unchanged.
+    /// The JSON of the HTTP API, with the same values.
     Json,
 }
 
@@ -155,7 +155,7 @@ impl Client {
             // Other lines are comments, keep-alives or the end of an event.
             let Some(data) = line.strip_prefix("data:").map(str::trim_start) else { continue };
             match self.format {
-                Format::Json => output::print(data)?,
+                Format::Json => output::print_json_text(data)?,
                 Format::Table => output::print(&to_text(data)?)?,
             }
         }
@@ -274,9 +274,13 @@ impl ResponseBody {
         to_text: impl FnOnce(&T) -> String,
     ) -> Result<(), Failure> {
         match self.format {
-            Format::Json => output::print(self.text.trim_end()),
+            Format::Json => output::print_json_text(self.text.trim_end()),
             Format::Table => output::print(&to_text(&self.parse()?)),
         }
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        &self.text
     }
 
     /// Parses the body.

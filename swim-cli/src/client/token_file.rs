@@ -49,7 +49,9 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
         } else if !line.bytes().all(|byte| byte.is_ascii_graphic()) {
             "a token is one line of visible ASCII characters without spaces".to_owned()
         } else if has_several && line.len() < MIN_TOKEN {
-            format!("each of several tokens needs at least {MIN_TOKEN} characters")
+            format!(
+                "each of several tokens needs at least {MIN_TOKEN} characters; is it the end of a wrapped line?"
+            )
         } else {
             return Ok(Token::new(line));
         };
@@ -58,9 +60,27 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
     lines.into_iter().map(token).collect()
 }
 
+/// Returns the number of a token that looks like the first line of wrapped base64. OpenSSL wraps
+/// after 64 characters, and `base64` after 76.
+pub fn wrapped_token(tokens: &[Token]) -> Option<usize> {
+    let is_base64 = |text: &str| {
+        text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte))
+            && !text.bytes().all(|byte| byte.is_ascii_hexdigit())
+    };
+    let texts =
+        Vec::from_iter(tokens.iter().map(|token| token.bearer().split_off("Bearer ".len())));
+    let is_wrapped = |pair: &[String]| {
+        matches!(pair[0].len(), 64 | 76)
+            && !pair[0].ends_with('=')
+            && pair[1].len() < pair[0].len()
+            && pair.iter().all(|text| is_base64(text))
+    };
+    texts.windows(2).position(is_wrapped).map(|at| at + 1)
+}
+
 #[cfg(test)]
 mod tests {
-    use super::{Token, tokens};
+    use super::{Token, tokens, wrapped_token};
 
     const LONG: &str = "0123456789abcdef";
 
@@ -70,6 +90,18 @@ mod tests {
         assert_eq!(tokens(&format!("\n{LONG}\r\n\n fedcba9876543210")).unwrap(), both);
         assert_eq!(tokens("#1\n\n").unwrap(), [Token::new("#1")]);
         assert!(tokens(" \r\n\n").unwrap().is_empty());
+    }
+
+    #[test]
+    fn wrapped_base64_is_recognized() {
+        let (line, rest, hex) = ("x+/Y".repeat(16), "x+/Y".repeat(5) + "xY==", LONG.repeat(4));
+        for (lines, expected) in [
+            ([&hex, &line, &rest], Some(2)),
+            ([&rest, &line, &line], None),
+            ([&line, &hex, &rest], None),
+        ] {
+            assert_eq!(wrapped_token(&lines.map(|it| Token::new(it))), expected, "{lines:?}");
+        }
     }
 
     #[test]

@@ -7,7 +7,10 @@ use clap::Command;
 /// The headings, each with its commands. A command that is in no group comes last, under [`OTHER`].
 const GROUPS: [(&str, &[&str]); 5] = [
     ("Run an agent", &["agent", "check-config", "ready", "reload", "maintenance", "leave", "demo"]),
-    ("Inspect the cluster", &["members", "info", "top", "monitor", "reachability", "rtt"]),
+    (
+        "Inspect the cluster",
+        &["members", "info", "top", "monitor", "reachability", "rtt", "versions", "debug"],
+    ),
     ("Change the members", &["join", "force-leave"]),
     ("Share data", &["meta", "kv", "service", "services", "event", "query"]),
     ("Encrypt", &["keygen", "keys", "tls"]),

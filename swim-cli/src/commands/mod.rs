@@ -3,6 +3,7 @@
 //! A new command needs a variant of [`Command`], an arm in [`run`], and a group in `help.rs`.
 
 mod completions;
+mod debug;
 mod event;
 pub(crate) mod event_line;
 mod force_leave;
@@ -33,6 +34,7 @@ pub mod tips;
 #[cfg(feature = "tls")]
 pub mod tls;
 mod version;
+mod versions;
 
 use clap::Subcommand;
 
@@ -67,6 +69,8 @@ pub enum Command {
     Query(query::Args),
     Reachability(reachability::Args),
     Rtt(rtt::Args),
+    Versions(versions::Args),
+    Debug(debug::Args),
     Keygen(keygen::Args),
     Keys(keys::Args),
 }
@@ -99,6 +103,8 @@ pub fn run(command: Command, program: fn() -> clap::Command) -> Result<(), Failu
         Command::Query(args) => query::run(&args),
         Command::Reachability(args) => reachability::run(&args),
         Command::Rtt(args) => rtt::run(&args),
+        Command::Versions(args) => versions::run(&args),
+        Command::Debug(args) => debug::run(&args),
         Command::Keygen(args) => keygen::run(&args),
         Command::Keys(args) => keys::run(&args),
     }

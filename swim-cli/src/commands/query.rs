@@ -66,7 +66,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
             queried.clone_from(expected);
         }
         match args.client.format {
-            Format::Json => output::print(text),
+            Format::Json => output::print_json_text(text),
             Format::Table => match to_text(line) {
                 Some(line) => output::print(&line),
                 None => Ok(()),

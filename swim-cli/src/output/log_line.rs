@@ -10,8 +10,8 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::output::journal::Priority;
+use crate::output::printable;
 use crate::output::stderr::print_stderr;
-use crate::output::{is_unprintable, printable};
 
 /// Whether this process writes its errors as JSON.
 static IS_JSON: OnceLock<bool> = OnceLock::new();
@@ -90,18 +90,7 @@ impl<'a> LogLine<'a> {
     /// control a terminal, so these are escaped as JSON permits.
     pub fn to_json(&self) -> String {
         // This cannot fail: all keys are text.
-        let text = serde_json::to_string(self).unwrap_or_default();
-        let mut line = String::with_capacity(text.len());
-        for char in text.chars() {
-            if is_unprintable(char) {
-                for unit in char.encode_utf16(&mut [0; 2]) {
-                    line.push_str(&format!("\\u{unit:04x}"));
-                }
-            } else {
-                line.push(char);
-            }
-        }
-        line
+        super::escaped_json(&serde_json::to_string(self).unwrap_or_default())
     }
 }
 

@@ -27,7 +27,28 @@ pub fn print(text: &str) -> Result<(), Failure> {
 
 /// Prints one line of JSON.
 pub fn print_json(value: &impl Serialize) -> Result<(), Failure> {
-    print(&to_json(value)?)
+    print_json_text(&to_json(value)?)
+}
+
+/// Prints JSON with the same values, and with no character that controls a terminal.
+pub(crate) fn print_json_text(json: &str) -> Result<(), Failure> {
+    print(&escaped_json(json))
+}
+
+/// Escapes the characters that JSON permits in its strings, and that are not [`printable`].
+pub(crate) fn escaped_json(json: &str) -> String {
+    let mut escaped = String::with_capacity(json.len());
+    for char in json.chars() {
+        // These three stand only between the values.
+        if is_unprintable(char) && !matches!(char, '\n' | '\r' | '\t') {
+            for unit in char.encode_utf16(&mut [0; 2]) {
+                escaped.push_str(&format!("\\u{unit:04x}"));
+            }
+        } else {
+            escaped.push(char);
+        }
+    }
+    escaped
 }
 
 pub(crate) fn to_json(value: &impl Serialize) -> Result<String, Failure> {
@@ -71,7 +92,15 @@ pub(crate) fn style(state_or_kind: &str) -> Style {
 
 #[cfg(test)]
 mod tests {
-    use super::table;
+    use super::{escaped_json, table};
+
+    #[test]
+    fn escaped_json_has_the_same_value() {
+        let value = serde_json::json!({ "\u{7f}": "\\\u{9b}2J\u{202e}\u{e0001}\n\u{e4}" });
+        let text = escaped_json(&format!("{value:#}"));
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&text).unwrap(), value);
+        assert!(text.chars().all(|it| matches!(it, ' '..='~' | '\n' | '\u{e4}')), "{text}");
+    }
 
     #[test]
     fn table_is_aligned_without_trailing_spaces() {

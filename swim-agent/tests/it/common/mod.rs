@@ -406,6 +406,15 @@ pub(crate) fn file(name: &str, text: &str) -> String {
     path.to_str().expect("its path is text").to_owned()
 }
 
+/// Like [`file`], for a file that only its owner may read.
+#[cfg(unix)]
+pub(crate) fn private_file(name: &str, text: &str) -> String {
+    use std::os::unix::fs::PermissionsExt;
+    let path = file(name, text);
+    std::fs::set_permissions(&path, PermissionsExt::from_mode(0o600)).expect("it is our file");
+    path
+}
+
 /// Returns a port on 127.0.0.1 that is free for UDP and TCP, and that no other test gets. It lies
 /// below the ports that systems assign on their own, so no connection takes it in the meantime.
 pub(crate) fn free_port() -> u16 {

@@ -1,0 +1,29 @@
+//! Tests of `swim versions`.
+#![cfg(unix)]
+
+use std::fs;
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::common::{Agent, directory, long_suspicions, until};
+
+#[test]
+fn members_say_their_release_and_run_no_handler() {
+    let log = directory("versions").join("log");
+    let handler = format!("--event-handler=query=echo $SWIM_QUERY_NAME >> {log:?}");
+    let [a, b] = Agent::group(["a", "b"], &[&long_suspicions()[..], &[&handler]].concat());
+    let says = |name| json!({"name": name, "version": env!("CARGO_PKG_VERSION"), "answered": true});
+    assert_eq!(a.json(&["versions", "--timeout=1m"])["members"], json!([says("a"), says("b")]));
+
+    // Handlers run in the order of the queries.
+    a.run(&["query", "later"]);
+    until("both have handled it", || {
+        fs::read_to_string(&log).is_ok_and(|it| it == "later\nlater\n")
+    });
+
+    b.process.signal(Signal::STOP);
+    let table = a.ok(&["versions", "--timeout=500ms"]);
+    let is_unknown = |row: &str| row.starts_with("b ") && row.ends_with("unknown: no answer");
+    assert!(table.lines().any(is_unknown), "{table}");
+}

@@ -1,0 +1,85 @@
+//! `swim versions`: asks each live member for its release.
+//!
+//! The question is the payload of the ping query, for which no release runs a handler. Members
+//! before 0.8.0 only acknowledge it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Serialize;
+use swim_admin::routes::query::{QueryLine, QueryRequest};
+use swim_admin::time::millis;
+use swim_cluster::swim_node::internal::VERSION_QUESTION;
+use swim_util::duration;
+
+use crate::client::{Client, Format};
+use crate::commands::query;
+use crate::output;
+use crate::output::failure::Failure;
+
+/// Ask all live members which release they run.
+#[derive(clap::Args)]
+pub struct Args {
+    /// Time for answers, such as 500ms, 5s or 2m.
+    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = duration::parse_timeout)]
+    timeout: Duration,
+    #[command(flatten)]
+    client: Client,
+}
+
+/// One line of the output.
+#[derive(Default, Serialize)]
+struct MemberVersion {
+    name: String,
+    /// `None` for a member that cannot say, or that has not answered.
+    version: Option<String>,
+    answered: bool,
+}
+
+impl MemberVersion {
+    fn text(&self) -> String {
+        match &self.version {
+            Some(version) => output::shortened(version),
+            None if self.answered => "before 0.8.0: it cannot say which".to_owned(),
+            None => "unknown: no answer".to_owned(),
+        }
+    }
+}
+
+/// Sends the query, and lists the members without a version first.
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let request = QueryRequest {
+        name: swim_cluster::Query::PING.to_owned(),
+        payload: Some(VERSION_QUESTION.to_owned()),
+        timeout_ms: Some(millis(args.timeout)),
+        ..QueryRequest::default()
+    };
+    let mut members = BTreeMap::<String, MemberVersion>::new();
+    query::send(&args.client, &request, |line, _| {
+        match line {
+            QueryLine::Query { expected, .. } => {
+                members.extend(expected.iter().map(|name| (name.clone(), Default::default())));
+            }
+            QueryLine::Ack { from, .. } => members.entry(from.clone()).or_default().answered = true,
+            QueryLine::Answer { from, payload, .. } => {
+                let member = members.entry(from.clone()).or_default();
+                (member.version, member.answered) = (payload.payload.clone(), true);
+            }
+            _ => {}
+        }
+        Ok(())
+    })?;
+    let mut members =
+        Vec::from_iter(members.into_iter().map(|(name, it)| MemberVersion { name, ..it }));
+    members.sort_by_cached_key(|it| (numbers(it.version.as_deref()), it.answered));
+    if args.client.format == Format::Json {
+        return output::print_json(&BTreeMap::from([("members", members)]));
+    }
+    let rows = members.iter().map(|it| [output::shortened(&it.name), it.text()]);
+    output::print(&output::table(["NAME", "VERSION"], rows.collect()))
+}
+
+/// Returns the parts of a version, so that 0.10.0 comes after 0.9.0.
+fn numbers(version: Option<&str>) -> Vec<Option<u64>> {
+    version.into_iter().flat_map(|it| it.split('.')).map(|part| part.parse().ok()).collect()
+}
