@@ -9,9 +9,9 @@ use std::hash::{Hash, Hasher};
 
 use super::Engine;
 use super::detection::Detection;
-use super::detection::accusers::Confirmations;
-use super::detection::probe_state::ProbePhase;
+use super::detection::probe::probe_state::ProbePhase;
 use super::detection::suspicion::Silence;
+use super::detection::suspicion::accusers::Confirmations;
 use super::output::Profile;
 use crate::rng::SwimRng;
 use crate::time::Time;

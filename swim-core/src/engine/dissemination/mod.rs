@@ -16,7 +16,7 @@ use broadcast_queue::BroadcastQueue;
 use burst::Burst;
 
 use super::context::Context;
-use super::detection::stream_fallback::StreamFallback;
+use super::detection::probe::stream_fallback::StreamFallback;
 use super::detection::suspicion::Suspicions;
 use super::membership::Membership;
 use super::message::Rumor;

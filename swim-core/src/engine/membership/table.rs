@@ -5,7 +5,7 @@ use super::neighbours::Neighbours;
 use super::probe_order::ProbeOrder;
 use super::probe_schedule::ProbeSchedule;
 use crate::engine::anti_entropy::view_hash::{ViewHash, version};
-use crate::engine::detection::rtt::Rtt;
+use crate::engine::detection::probe::rtt::Rtt;
 use crate::engine::message::MemberIdx;
 use crate::engine::output::Profile;
 use crate::engine::vec_growth::make_room;

@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use super::accusers::Confirmations;
-use super::probe_state::{Probe, is_stream_seq};
-use super::suspicion::{Phase, Role};
-use super::{Prober, Suspector};
+use super::{Phase, Role};
 use crate::config::Timers;
+use crate::engine::detection::probe::probe_state::{Probe, is_stream_seq};
+use crate::engine::detection::{Prober, Suspector};
 use crate::engine::message::{Accusers, MemberIdx, Source};
 use crate::engine::output::{Cause, Output, Profile, Reason};
 use crate::engine::timers::Timer;
@@ -22,7 +22,12 @@ const LAST_CONFIRMATION: f64 = 0.75;
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Moves a suspicion on after a failed probe. `accusers` have pinged the member in vain. There
     /// are none if this node may be cut off.
-    pub(super) fn handle_probe_failure(&mut self, now: Time, probe: &Probe, accusers: &Accusers) {
+    pub(in crate::engine::detection) fn handle_probe_failure(
+        &mut self,
+        now: Time,
+        probe: &Probe,
+        accusers: &Accusers,
+    ) {
         let member = probe.member;
         let cause = Cause { by: Some(self.cx.table.me), reason: Reason::ProbeFailed };
         self.start_suspicion(now, member, probe.seq, Confirmations::default(), cause);
@@ -125,7 +130,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Handles an ack that belongs to no open probe. A suspect that answers late is not silent.
     /// Through a relay, only an answer to the suspicion counts, because a relay could keep old
     /// ones.
-    pub(super) fn handle_late_ack(
+    pub(in crate::engine::detection) fn handle_late_ack(
         &mut self,
         now: Time,
         source: &Source<P::Address>,

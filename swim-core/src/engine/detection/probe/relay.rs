@@ -1,9 +1,9 @@
 //! Relays (SWIM, section 3.1): ping a target for another member and pass the ack on. If no ack
 //! arrives in time, the relay sends a nack (Lifeguard, section 4.1).
 
-use super::Prober;
 use super::probe_state::SEQS;
 use crate::coordinate::Coordinate;
+use crate::engine::detection::Prober;
 use crate::engine::message::{Dest, MemberIdx, Message, Removal, Source};
 use crate::engine::output::{Output, Profile};
 use crate::engine::timers::{Deadlines, Timer, TimerKey};
@@ -47,7 +47,7 @@ impl<A> Relays<A> {
         Self { open: Vec::new() }
     }
 
-    pub(super) fn by_seq(&self, seq: u64) -> Option<usize> {
+    pub(in crate::engine::detection) fn by_seq(&self, seq: u64) -> Option<usize> {
         self.open.binary_search_by_key(&seq, |relay| relay.seq).ok()
     }
 
@@ -71,7 +71,10 @@ impl<A> Relays<A> {
     }
 
     /// Returns the target of an open ping, if its member waits for the result of a stream.
-    pub(super) fn target_of_stream_request(&self, seq: u64) -> Option<MemberIdx> {
+    pub(in crate::engine::detection) fn target_of_stream_request(
+        &self,
+        seq: u64,
+    ) -> Option<MemberIdx> {
         let relay = &self.open[self.by_seq(seq)?];
         is_for_stream(relay.asker_seq).then_some(relay.target)
     }
@@ -213,7 +216,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Pings a target again for the members that check its crash, and delays the answers to them.
     /// They take this node for a silent relay meanwhile, which delays their verdicts.
-    pub(super) fn repeat_stream_requests(&mut self, now: Time, target: MemberIdx) {
+    pub(in crate::engine::detection) fn repeat_stream_requests(
+        &mut self,
+        now: Time,
+        target: MemberIdx,
+    ) {
         let delay = formulas::nack_delay(self.indirect_timeout());
         for relay in &mut self.detection.relays.open {
             if relay.target != target || !is_for_stream(relay.asker_seq) {
@@ -231,7 +238,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Sends an ack to each member that would get a refusal, because the target has sent a packet
     /// since. Its firewall may reject the pings themselves.
-    pub(super) fn answer_refused_requests(&mut self, target: MemberIdx) {
+    pub(in crate::engine::detection) fn answer_refused_requests(&mut self, target: MemberIdx) {
         let is_refused = |relay: &Relay<_>| relay.target == target && relay.refused;
         while let Some(place) = self.detection.relays.open.iter().position(is_refused) {
             let relay = self.detection.relays.close(place, &mut self.cx.deadlines);

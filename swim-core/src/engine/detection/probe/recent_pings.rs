@@ -23,7 +23,7 @@ pub(crate) struct RecentPings {
 
 impl RecentPings {
     /// A monitor pings once in a `probe_interval`, but may skip the ping before its inquiry.
-    pub(super) fn new(probe_interval: Duration) -> Self {
+    pub(in crate::engine::detection) fn new(probe_interval: Duration) -> Self {
         Self { members: BTreeMap::new(), lifetime: 2 * probe_interval }
     }
 
@@ -32,7 +32,12 @@ impl RecentPings {
     }
 
     /// Records pings from the time `first` until now.
-    pub(super) fn record_ping(&mut self, now: Time, member: MemberIdx, first: Time) {
+    pub(in crate::engine::detection) fn record_ping(
+        &mut self,
+        now: Time,
+        member: MemberIdx,
+        first: Time,
+    ) {
         let earlier = self.get(now, member).and_then(|pings| pings.first_unanswered);
         self.members.insert(member, Pings { last: now, first_unanswered: earlier.or(Some(first)) });
     }
@@ -49,7 +54,11 @@ impl RecentPings {
     }
 
     /// The time for which a member has left all pings unanswered; zero without a recent one.
-    pub(super) fn unanswered_for(&self, now: Time, member: MemberIdx) -> Duration {
+    pub(in crate::engine::detection) fn unanswered_for(
+        &self,
+        now: Time,
+        member: MemberIdx,
+    ) -> Duration {
         now.since(self.get(now, member).and_then(|pings| pings.first_unanswered).unwrap_or(now))
     }
 

@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use super::Suspector;
 use super::accusers::Confirmations;
-use super::probe_state::Probe;
+use crate::engine::detection::Suspector;
+use crate::engine::detection::probe::probe_state::Probe;
 use crate::engine::message::{Dest, MemberIdx, Rumor};
 use crate::engine::output::{Cause, Output, Profile, Reason};
 use crate::engine::timers::{Timer, TimerKey};
@@ -27,7 +27,7 @@ pub(crate) struct DeathReport {
     incarnation: Incarnation,
     reporter: Option<MemberIdx>,
     /// Starts the probe; `None` once it has started.
-    pub(super) timer: Option<TimerKey>,
+    pub(in crate::engine::detection) timer: Option<TimerKey>,
     /// True if it is a crash, and the member's host has refused this node too.
     pub(crate) is_confirmed: bool,
 }
@@ -112,7 +112,11 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
 
     /// Gossips a reported crash, because the member's host has refused a connection. Returns false
     /// if there is no such report.
-    pub(super) fn confirm_report(&mut self, now: Time, member: MemberIdx) -> bool {
+    pub(in crate::engine::detection) fn confirm_report(
+        &mut self,
+        now: Time,
+        member: MemberIdx,
+    ) -> bool {
         let is_crash = self.detection.suspicions.crashed.contains(&member);
         let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };
         if is_crash && !std::mem::replace(&mut report.is_confirmed, true) {
@@ -123,7 +127,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
 
     /// Ends the check of a report after this node's `probe` has failed too. Returns true if that
     /// has made the member dead.
-    pub(super) fn apply_report(&mut self, now: Time, probe: &Probe) -> bool {
+    pub(in crate::engine::detection) fn apply_report(&mut self, now: Time, probe: &Probe) -> bool {
         let (member, suspicions) = (probe.member, &mut self.detection.suspicions);
         let Some(report) = suspicions.end_report(member, &mut self.cx.deadlines) else {
             return false;
@@ -151,7 +155,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
 
     /// Drops a reported death, because the member runs. The member receives a suspicion, so that
     /// its refutation reaches those who hold it dead. A death would make it give up the lead.
-    pub(super) fn reject_report(&mut self, member: MemberIdx) {
+    pub(in crate::engine::detection) fn reject_report(&mut self, member: MemberIdx) {
         let suspicions = &mut self.detection.suspicions;
         let Some(report) = suspicions.end_report(member, &mut self.cx.deadlines) else { return };
         suspicions.crashed.remove(&member);

@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use super::Suspector;
-use super::suspicion::{Phase, Role, Silence};
+use super::{Phase, Role, Silence};
 use crate::config::Timers;
+use crate::engine::detection::Suspector;
 use crate::engine::message::{Accusers, MemberIdx};
 use crate::engine::output::{Output, Profile};
 use crate::formulas;
@@ -16,7 +16,7 @@ use crate::time::Time;
 
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Length of a suspicion with its present accusers.
-    pub(super) fn suspicion_timeout(&self, member: MemberIdx) -> Duration {
+    pub(in crate::engine::detection) fn suspicion_timeout(&self, member: MemberIdx) -> Duration {
         let Self { cx, .. } = self;
         let possible = formulas::confirmations_possible(cx.table.n(), cx.config.confirmations);
         let mut confirmed = 0;

@@ -34,7 +34,7 @@ impl Isolation {
         }
     }
 
-    pub(super) fn record_death(&mut self, now: Time) {
+    pub(in crate::engine::detection) fn record_death(&mut self, now: Time) {
         self.last_death = now;
     }
 }

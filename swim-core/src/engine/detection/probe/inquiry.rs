@@ -1,12 +1,14 @@
 //! Inquiries: the last probe of a suspect in a cluster that is too large for whole probes by all.
 //!
-//! The node sends only its share of the pings, and asks [monitors](super::monitors) as relays. They
-//! have just pinged the suspect, so they answer at once and send it nothing. An older agent treats
-//! the request like any other, and pings.
+//! The node sends only its share of the pings, and asks [monitors] as relays. They have just pinged
+//! the suspect, so they answer at once and send it nothing. An older agent treats the request like
+//! any other, and pings.
+//!
+//! [monitors]: crate::engine::detection::suspicion::monitors
 
-use super::Prober;
 use super::probe_state::{AskedRelays, NextPing, PINGS, Probe, ProbePhase};
 use crate::config::MAX_RELAYS;
+use crate::engine::detection::Prober;
 use crate::engine::membership::sample::Sample;
 use crate::engine::message::{Dest, MemberIdx, Message, Rumor, Source};
 use crate::engine::output::{Output, Profile};

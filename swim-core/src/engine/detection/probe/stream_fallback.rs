@@ -12,11 +12,11 @@
 
 use std::time::Duration;
 
-use super::Prober;
 use super::probe_state::{Probe, ProbePhase};
 use crate::config::Config;
 use crate::engine::anti_entropy::view_hash::buckets_for;
 use crate::engine::context::Context;
+use crate::engine::detection::Prober;
 use crate::engine::dissemination::piggyback::Room;
 use crate::engine::membership::table::Probed;
 use crate::engine::message::{Dest, DigestRef, MemberIdx, Message, Rumor, Source};
@@ -147,7 +147,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    pub(super) fn only_streams_reach(&self, member: MemberIdx) -> bool {
+    pub(in crate::engine::detection) fn only_streams_reach(&self, member: MemberIdx) -> bool {
         self.detection.stream_fallback.only_streams_reach(self.cx, member)
     }
 

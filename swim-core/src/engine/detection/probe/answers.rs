@@ -1,7 +1,7 @@
 //! The way in which a member has answered a ping, for a caller that judges the paths to members.
 
-use super::Prober;
 use super::probe_state::Probe;
+use crate::engine::detection::Prober;
 use crate::engine::message::{MemberIdx, Source};
 use crate::engine::output::{Output, Profile};
 

@@ -21,7 +21,7 @@ impl Confirmations {
         self.accusers.len() > before
     }
 
-    pub(super) fn remove(&mut self, member: MemberIdx) {
+    pub(in crate::engine::detection) fn remove(&mut self, member: MemberIdx) {
         self.accusers.remove(member);
         self.presumed.remove(member);
     }

@@ -1,13 +1,13 @@
 //! Distinguishes a crashed member from its *successor*, a process with another name at its address.
 //!
 //! The host of a successor refuses no connection, and most packets do not name their sender. So
-//! while a [crash](super::crash) is checked, the name in a fresh ack decides which process is there:
+//! while a [crash](super) is checked, the name in a fresh ack decides which process is there:
 //!
 //! - Another name counts like a refusal. Only packets with the member's name disprove that.
 //! - A packet without a name starts the check again. It counts for the member at the end of that
 //!   check, unless another name has answered.
 
-use super::crash::Connection;
+use super::Connection;
 use crate::engine::Engine;
 use crate::engine::message::{MemberIdx, Source};
 use crate::engine::output::{Output, Profile};

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use super::Suspector;
-use super::suspicion::Suspicion;
+use crate::engine::detection::Suspector;
+use crate::engine::detection::suspicion::Suspicion;
 use crate::engine::message::MemberIdx;
 use crate::engine::output::{Output, Profile};
 use crate::time::Time;

@@ -23,7 +23,7 @@ pub(crate) struct ReceiveClock {
 }
 
 impl ReceiveClock {
-    pub(super) fn new(max_gap: Duration) -> Self {
+    pub(in crate::engine::detection) fn new(max_gap: Duration) -> Self {
         Self { max_gap, last_answer: Some(Time::ZERO), ..Self::default() }
     }
 
@@ -53,18 +53,18 @@ impl ReceiveClock {
     }
 
     /// Stops the clock until the next answer, unless one has arrived since a probe `started`.
-    pub(super) fn stop(&mut self, now: Time, started: Time) {
+    pub(in crate::engine::detection) fn stop(&mut self, now: Time, started: Time) {
         if !self.has_answer_since(started) {
             self.last_answer = None;
             self.runs_until = self.runs_until.min(now);
         }
     }
 
-    pub(super) fn has_answer_since(&self, time: Time) -> bool {
+    pub(in crate::engine::detection) fn has_answer_since(&self, time: Time) -> bool {
         self.last_answer >= Some(time)
     }
 
-    pub(super) fn is_stopped(&self) -> bool {
+    pub(in crate::engine::detection) fn is_stopped(&self) -> bool {
         self.last_answer.is_none()
     }
 

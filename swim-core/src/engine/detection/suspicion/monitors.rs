@@ -3,15 +3,15 @@
 //! Together they send it at most `max_monitors` packets in a probe interval, so that it can still
 //! refute when it returns. Up to that size, all members are monitors, and divide those packets
 //! among them. In a larger cluster, a hash of both names picks half as many, so that each member
-//! knows which others to [ask](super::inquiry).
+//! knows which others to [ask](crate::engine::detection::probe::inquiry).
 //!
 //! The last ping is not rationed: each member sends its own, because its verdict rests on that.
 
 use std::time::Duration;
 
-use super::Prober;
-use super::probe_state::{PINGS, SEQS};
-use super::suspicion::{Phase, Role};
+use super::{Phase, Role};
+use crate::engine::detection::Prober;
+use crate::engine::detection::probe::probe_state::{PINGS, SEQS};
 use crate::engine::message::{Accusers, Dest, MemberIdx, Message, Rumor};
 use crate::engine::output::{Output, Profile};
 use crate::hash::mix;
@@ -60,12 +60,16 @@ impl MonitorStreams {
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Returns true in a cluster so small that a suspect can get a whole probe from each member.
-    pub(super) fn can_all_probe(&self) -> bool {
+    pub(in crate::engine::detection) fn can_all_probe(&self) -> bool {
         self.cx.table.alive() * WHOLE_PROBE <= self.cx.config.max_monitors
     }
 
     /// Returns true if `member` is a monitor of `suspect`.
-    pub(super) fn is_monitor(&self, member: MemberIdx, suspect: MemberIdx) -> bool {
+    pub(in crate::engine::detection) fn is_monitor(
+        &self,
+        member: MemberIdx,
+        suspect: MemberIdx,
+    ) -> bool {
         let (alive, max) = (self.cx.table.alive() as u64, self.cx.config.max_monitors as u64);
         if alive <= max {
             return true;
@@ -77,13 +81,17 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Returns true if this node pings a suspect. A bridge always does, because the suspicions of
     /// one group reach the other one only through it.
-    pub(super) fn is_own_duty(&self, now: Time, suspect: MemberIdx) -> bool {
+    pub(in crate::engine::detection) fn is_own_duty(&self, now: Time, suspect: MemberIdx) -> bool {
         self.is_monitor(self.cx.table.me, suspect)
             || self.detection.contacts.is_bridge(now, self.cx.config.probe_interval)
     }
 
     /// The packets that this node may send to a suspect in a probe interval.
-    pub(super) fn share_of_packets(&self, now: Time, suspect: MemberIdx) -> usize {
+    pub(in crate::engine::detection) fn share_of_packets(
+        &self,
+        now: Time,
+        suspect: MemberIdx,
+    ) -> usize {
         let Some(suspicion) = self.detection.suspicions.get(suspect) else { return 0 };
         if suspicion.role() == Role::Finder {
             return WHOLE_PROBE;
@@ -131,7 +139,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Sends a ping with the suspicion in one datagram, under the sequence numbers of a probe.
     /// Repeats both by stream if the caller `wants_stream`, or if only streams reach the member.
-    pub(super) fn ping_suspect(
+    pub(in crate::engine::detection) fn ping_suspect(
         &mut self,
         now: Time,
         member: MemberIdx,
@@ -181,12 +189,16 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     }
 
     /// Takes a limited stream for the ping of a silent member. Returns false when none is left.
-    pub(super) fn take_monitor_stream(&mut self, now: Time) -> bool {
+    pub(in crate::engine::detection) fn take_monitor_stream(&mut self, now: Time) -> bool {
         self.detection.monitor_streams.take(now, self.cx.config.probe_interval)
     }
 
     /// Returns true if this node has just pinged a member in vain, although it reaches others.
-    pub(super) fn has_fresh_failure(&self, now: Time, member: MemberIdx) -> bool {
+    pub(in crate::engine::detection) fn has_fresh_failure(
+        &self,
+        now: Time,
+        member: MemberIdx,
+    ) -> bool {
         let unanswered = self.detection.recent_pings.unanswered_for(now, member);
         unanswered >= self.indirect_timeout()
             && self.detection.receive_clock.has_answer_since(now.before(unanswered))

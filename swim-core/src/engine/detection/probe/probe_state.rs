@@ -167,7 +167,7 @@ impl Probe {
 }
 
 impl Pings {
-    pub(super) fn new(first: Time) -> Self {
+    pub(in crate::engine::detection) fn new(first: Time) -> Self {
         Self { sent: [first; PINGS], count: 1, is_first_repeated: false }
     }
 
@@ -181,7 +181,7 @@ impl Pings {
     }
 
     /// Records a further ping, and returns its number.
-    pub(super) fn push(&mut self, now: Time) -> u64 {
+    pub(in crate::engine::detection) fn push(&mut self, now: Time) -> u64 {
         self.sent[self.count] = now;
         self.count += 1;
         self.count as u64 - 1
@@ -208,7 +208,7 @@ impl AskedRelays {
         has_refusal: false,
     };
 
-    pub(super) fn new(now: Time, members: &[MemberIdx]) -> Self {
+    pub(in crate::engine::detection) fn new(now: Time, members: &[MemberIdx]) -> Self {
         let mut relays = Self { count: members.len(), asked_at: now, ..Self::NONE };
         relays.members[..members.len()].copy_from_slice(members);
         relays
@@ -225,7 +225,7 @@ impl AskedRelays {
     }
 
     /// The relays that sent nothing at all.
-    pub(super) fn silent(&self) -> impl Iterator<Item = MemberIdx> {
+    pub(in crate::engine::detection) fn silent(&self) -> impl Iterator<Item = MemberIdx> {
         self.among(!(self.nacked | self.reached))
     }
 

@@ -3,16 +3,23 @@
 //! `docs/internals/protocol.md` has the table of the transitions between the phases. `reprobe.rs`
 //! makes those after a failed probe, and `verdict.rs` those after the tolerated pause.
 
+pub(crate) mod accusers;
+pub(crate) mod confirmations;
+pub(crate) mod death_report;
+pub(crate) mod monitors;
+pub(crate) mod reprobe;
+pub(crate) mod verdict;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Suspector;
-use super::accusers::Confirmations;
-use super::death_report::DeathReport;
 use crate::engine::message::{Accusers, Dest, MemberIdx, Rumor};
 use crate::engine::output::{Cause, Output, Profile, Reason};
 use crate::engine::timers::{Deadlines, Timer, TimerKey};
 use crate::member::{Incarnation, MemberState};
 use crate::time::Time;
+use accusers::Confirmations;
+use death_report::DeathReport;
 
 /// The progress of a suspicion towards a verdict.
 #[derive(Debug, Clone, Copy)]

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use super::Prober;
 use crate::config::Timers;
+use crate::engine::detection::Prober;
 use crate::engine::message::MemberIdx;
 use crate::engine::output::{Output, Profile};
 use crate::formulas;

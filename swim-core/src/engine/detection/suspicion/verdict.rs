@@ -2,14 +2,14 @@
 //! that started after that has failed.
 //!
 //! The node's own outages do not count towards the pause, until another member reports the death.
-//! Nothing shortens the pause itself. `crash.rs` has the only other way to a death. The protocols of
+//! Nothing shortens the pause itself. `crash/` has the only other way to a death. The protocols of
 //! the papers need no last probe, and accept the verdicts of others.
 
 use std::time::Duration;
 
-use super::Suspector;
-use super::suspicion::{Phase, Role, Silence};
+use super::{Phase, Role, Silence};
 use crate::config::Timers;
+use crate::engine::detection::Suspector;
 use crate::engine::message::{Dest, MemberIdx};
 use crate::engine::output::{Cause, Output, Profile, Reason};
 use crate::engine::timers::Timer;
@@ -134,7 +134,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     }
 
     /// Handles a probe that has failed although this node reaches others.
-    pub(super) fn decide(&mut self, now: Time, member: MemberIdx) {
+    pub(in crate::engine::detection) fn decide(&mut self, now: Time, member: MemberIdx) {
         if let Some(Phase::Expired(silence, _)) = self.detection.suspicions.phase(member)
             && !self.keep_waiting(now, member, silence)
         {

@@ -1,7 +1,7 @@
 //! A probe without an ack: decides whether it is evidence against its member or against this node.
 
-use super::Prober;
 use super::probe_state::{Probe, ProbePhase};
+use crate::engine::detection::Prober;
 use crate::engine::message::Accusers;
 use crate::engine::output::{FailedProbe, Output, Profile};
 use crate::member::MemberState;

@@ -5,11 +5,13 @@
 //! crash. Refusals confirm a sign, and any packet from the member after a refusal disproves it.
 //! `successor.rs` decides whether an answer or a packet from its address is the member's.
 
+mod successor;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Prober;
-use super::probe_state::Probe;
+use super::probe::probe_state::Probe;
 use crate::engine::dissemination::piggyback::Room;
 use crate::engine::message::{Dest, MemberIdx, Message};
 use crate::engine::output::{Output, Profile};

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use super::Prober;
+use crate::engine::detection::Prober;
 use crate::engine::output::{Output, Profile};
 use crate::time::Time;
 
@@ -44,11 +44,11 @@ const LOSS_MEMORY: u8 = 30;
 impl PathHealth {
     /// Notes that another answer has come before that to the first ping. A slow member keeps the
     /// order, so a packet was lost.
-    pub(super) fn record_lost_ping(&mut self) {
+    pub(in crate::engine::detection) fn record_lost_ping(&mut self) {
         self.lossy_probes = LOSS_MEMORY;
     }
 
-    pub(super) fn has_lost_pings(&self) -> bool {
+    pub(in crate::engine::detection) fn has_lost_pings(&self) -> bool {
         self.lossy_probes > 0
     }
 

@@ -1,8 +1,19 @@
 //! Probes (SWIM, sections 3.1 and 4.3; Lifeguard, section 4.1): ping a member, then ping it through
 //! relays.
 
+pub(crate) mod answers;
+pub(crate) mod contacts;
+pub(crate) mod failed_probe;
+pub(crate) mod inquiry;
+pub(crate) mod open_probes;
+pub(crate) mod probe_state;
+pub(crate) mod probe_timeout;
+pub(crate) mod recent_pings;
+pub(crate) mod relay;
+pub(crate) mod rtt;
+pub(crate) mod stream_fallback;
+
 use super::Prober;
-use super::probe_state::{AskedRelays, NextPing, Pings, Probe, ProbePhase, StreamPing};
 use crate::config::MAX_RELAYS;
 use crate::coordinate::Coordinate;
 use crate::engine::context::{Context, LEAST_DELAY};
@@ -16,6 +27,7 @@ use crate::formulas;
 use crate::kind::Seq;
 use crate::member::MemberState;
 use crate::time::Time;
+use probe_state::{AskedRelays, NextPing, Pings, Probe, ProbePhase, StreamPing};
 
 /// The ping that starts a probe. The caller adds gossip to its datagram, and then passes it to
 /// [`Prober::finish_ping`].
