@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use super::action::{EventKind, GossipAction, MemberEvent, ProbeReport};
-use super::profile::{Card, name};
+use super::profile::{MemberProfile, name};
 use crate::engine::{FailedProbe, MemberIdx, Reason};
 use crate::member::{Incarnation, MemberId, MemberState};
 use crate::message_ref::MessageRef;
@@ -68,7 +68,7 @@ impl ActionRef<'_> {
 /// A [`ProbeReport`] that borrows its content.
 #[derive(Debug, Clone)]
 pub struct ProbeReportRef<'a> {
-    pub(super) cards: &'a [Card],
+    pub(super) profiles: &'a [MemberProfile],
     pub(super) probe: &'a FailedProbe<'a>,
     pub(super) now: Time,
 }
@@ -76,14 +76,14 @@ pub struct ProbeReportRef<'a> {
 impl ProbeReportRef<'_> {
     /// Copies the report.
     pub fn to_report(&self) -> ProbeReport {
-        let Self { cards, probe, now } = *self;
+        let Self { profiles, probe, now } = *self;
         let ago = |at: &Time| now.since(*at);
         // A relay may have been reaped meanwhile.
         let nacked = |(at, relay): (usize, &MemberIdx)| {
-            Some((name(cards, *relay)?.into(), probe.nacked & (1 << at) != 0))
+            Some((name(profiles, *relay)?.into(), probe.nacked & (1 << at) != 0))
         };
         ProbeReport {
-            member: name(cards, probe.member).unwrap_or_default().into(),
+            member: name(profiles, probe.member).unwrap_or_default().into(),
             pings: probe.pings.iter().map(ago).collect(),
             asked: ago(&probe.asked_at),
             relays: probe.relays.iter().enumerate().filter_map(nacked).collect(),

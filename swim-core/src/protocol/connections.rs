@@ -81,10 +81,10 @@ impl GossipProtocol {
 
     /// Returns the live members that may be at an address, or else any member there.
     fn members_at(&self, address: SocketAddr) -> Vec<MemberIdx> {
-        let cards = self.engine.profiles();
-        let live = self.directory.live_at(cards, &address);
+        let profiles = self.engine.profiles();
+        let live = self.directory.live_at(profiles, &address);
         if live.is_empty() || address == self.local_record().address {
-            return Vec::from_iter(self.directory.at(cards, &address));
+            return Vec::from_iter(self.directory.at(profiles, &address));
         }
         live
     }

@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use hashbrown::HashTable;
 
 use super::metadata_pool::MetadataPool;
-use super::profile::Card;
+use super::profile::MemberProfile;
 use super::table_hasher::TableHasher;
 use crate::engine::MemberIdx;
 use crate::message_ref::MetadataRef;
@@ -42,8 +42,8 @@ impl<'a> Newcomers<'a> {
     }
 }
 
-fn card(cards: &[Card], at: u32) -> Option<&MemberRecord> {
-    cards.get(at as usize).and_then(Card::member)
+fn record(profiles: &[MemberProfile], at: u32) -> Option<&MemberRecord> {
+    profiles.get(at as usize).and_then(MemberProfile::member)
 }
 
 impl Directory {
@@ -54,34 +54,34 @@ impl Directory {
 
     /// Returns the index of a known name.
     #[inline]
-    pub(super) fn find(&self, cards: &[Card], name: &str) -> Option<MemberIdx> {
-        let same = |&at: &u32| card(cards, at).is_some_and(|member| member.id.0 == name);
+    pub(super) fn find(&self, profiles: &[MemberProfile], name: &str) -> Option<MemberIdx> {
+        let same = |&at: &u32| record(profiles, at).is_some_and(|member| member.id.0 == name);
         self.by_name.find(self.hasher.name(name), same).copied().map(MemberIdx)
     }
 
     /// Returns the index of a name that is known or occurs in the current message.
     pub(super) fn find_among(
         &self,
-        cards: &[Card],
+        profiles: &[MemberProfile],
         newcomers: &Newcomers<'_>,
         name: &str,
     ) -> Option<MemberIdx> {
-        let same = |&at: &u32| has_name(cards, newcomers, at, name);
+        let same = |&at: &u32| has_name(profiles, newcomers, at, name);
         self.by_name.find(self.hasher.name(name), same).copied().map(MemberIdx)
     }
 
     /// Makes room for so many further members at once.
     pub(super) fn reserve(
         &mut self,
-        cards: &[Card],
+        profiles: &[MemberProfile],
         newcomers: &mut Newcomers<'_>,
         members: usize,
     ) {
         newcomers.0.reserve(members);
         let Self { by_name, by_address, hasher, .. } = self;
-        let name = |&at: &u32| card(cards, at).map_or(0, |it| hasher.name(&it.id.0));
+        let name = |&at: &u32| record(profiles, at).map_or(0, |it| hasher.name(&it.id.0));
         by_name.reserve(members, name);
-        let address = |&at: &u32| card(cards, at).map_or(0, |it| hasher.address(&it.address));
+        let address = |&at: &u32| record(profiles, at).map_or(0, |it| hasher.address(&it.address));
         by_address.reserve(members, address);
     }
 
@@ -89,20 +89,20 @@ impl Directory {
     /// member: call [`settle`](Self::settle) after the message.
     pub(super) fn intern<'a>(
         &mut self,
-        cards: &[Card],
+        profiles: &[MemberProfile],
         newcomers: &mut Newcomers<'a>,
         name: &'a str,
     ) -> MemberIdx {
         let Self { by_name, hasher, .. } = self;
         let hash = hasher.name(name);
-        if let Some(&at) = by_name.find(hash, |&at| has_name(cards, newcomers, at, name)) {
+        if let Some(&at) = by_name.find(hash, |&at| has_name(profiles, newcomers, at, name)) {
             return MemberIdx(at);
         }
         let at = self.vacant.pop().map_or(self.next, |Reverse(at)| at);
         self.next = self.next.max(at + 1);
         newcomers.0.push((at, name));
         by_name.insert_unique(hash, at, |&at| {
-            let known = card(cards, at).map(|member| member.id.as_str());
+            let known = record(profiles, at).map(|member| member.id.as_str());
             known.or(newcomers.name(at)).map_or(0, |name| hasher.name(name))
         });
         MemberIdx(at)
@@ -114,20 +114,20 @@ impl Directory {
     }
 
     /// Returns the live member at an address, or else any member there.
-    pub(super) fn at(&self, cards: &[Card], address: &SocketAddr) -> Option<MemberIdx> {
-        self.at_of(cards, address, |_| true)
+    pub(super) fn at(&self, profiles: &[MemberProfile], address: &SocketAddr) -> Option<MemberIdx> {
+        self.at_of(profiles, address, |_| true)
     }
 
     /// Returns the live member at an address, or else a member there for which `counts` is true.
     /// The lowest index wins among equals, so a live node finds itself at its own address.
     pub(super) fn at_of(
         &self,
-        cards: &[Card],
+        profiles: &[MemberProfile],
         address: &SocketAddr,
         counts: impl Fn(MemberIdx) -> bool,
     ) -> Option<MemberIdx> {
         let rank = |&at: &u32| {
-            let member = card(cards, at).filter(|member| member.address == *address)?;
+            let member = record(profiles, at).filter(|member| member.address == *address)?;
             let is_gone = !member.state.is_live();
             (!is_gone || counts(MemberIdx(at))).then_some((is_gone, at))
         };
@@ -136,9 +136,13 @@ impl Directory {
     }
 
     /// Returns all live members at an address, in the order of their indices.
-    pub(super) fn live_at(&self, cards: &[Card], address: &SocketAddr) -> Vec<MemberIdx> {
+    pub(super) fn live_at(
+        &self,
+        profiles: &[MemberProfile],
+        address: &SocketAddr,
+    ) -> Vec<MemberIdx> {
         let is_there = |at: &&u32| {
-            card(cards, **at).is_some_and(|it| it.address == *address && it.state.is_live())
+            record(profiles, **at).is_some_and(|it| it.address == *address && it.state.is_live())
         };
         let candidates = self.by_address.iter_hash(self.hasher.address(address));
         let mut live: Vec<_> = candidates.filter(is_there).copied().map(MemberIdx).collect();
@@ -147,8 +151,15 @@ impl Directory {
     }
 
     /// Updates the index of addresses after a profile was added or changed.
-    pub(super) fn moved(&mut self, cards: &[Card], member: MemberIdx, from: Option<&SocketAddr>) {
-        let Some(address) = card(cards, member.0).map(|member| &member.address) else { return };
+    pub(super) fn moved(
+        &mut self,
+        profiles: &[MemberProfile],
+        member: MemberIdx,
+        from: Option<&SocketAddr>,
+    ) {
+        let Some(address) = record(profiles, member.0).map(|member| &member.address) else {
+            return;
+        };
         if from == Some(address) {
             return;
         }
@@ -157,7 +168,7 @@ impl Directory {
         }
         let Self { by_address, hasher, .. } = self;
         let rehash =
-            |&at: &u32| card(cards, at).map_or(0, |member| hasher.address(&member.address));
+            |&at: &u32| record(profiles, at).map_or(0, |member| hasher.address(&member.address));
         by_address.insert_unique(hasher.address(address), member.0, rehash);
     }
 
@@ -169,16 +180,16 @@ impl Directory {
     }
 
     /// Frees the index of a member whose profile is about to be removed.
-    pub(super) fn forget(&mut self, cards: &[Card], member: MemberIdx) {
-        let Some(gone) = card(cards, member.0) else { return };
+    pub(super) fn forget(&mut self, profiles: &[MemberProfile], member: MemberIdx) {
+        let Some(gone) = record(profiles, member.0) else { return };
         self.leave_address(member, &gone.address);
         self.free(&gone.id.0, member.0);
     }
 
     /// Frees the indices of names that the engine did not accept.
-    pub(super) fn settle(&mut self, cards: &[Card], newcomers: &Newcomers<'_>) {
+    pub(super) fn settle(&mut self, profiles: &[MemberProfile], newcomers: &Newcomers<'_>) {
         for &(at, name) in &newcomers.0 {
-            if card(cards, at).is_none() {
+            if record(profiles, at).is_none() {
                 self.free(name, at);
             }
         }
@@ -195,8 +206,8 @@ impl Directory {
     }
 }
 
-fn has_name(cards: &[Card], newcomers: &Newcomers<'_>, at: u32, name: &str) -> bool {
-    match card(cards, at) {
+fn has_name(profiles: &[MemberProfile], newcomers: &Newcomers<'_>, at: u32, name: &str) -> bool {
+    match record(profiles, at) {
         Some(member) => member.id.0 == name,
         None => newcomers.name(at) == Some(name),
     }

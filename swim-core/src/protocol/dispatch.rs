@@ -8,7 +8,7 @@ use super::action_ref::ActionRef;
 use super::directory::Newcomers;
 use super::incoming::KEPT_UPDATES;
 use super::outgoing::Act;
-use super::profile::Card;
+use super::profile::MemberProfile;
 use super::{GossipProtocol, collect, incoming};
 use crate::engine::{Answer, Incoming, MemberIdx, Message, NoticeMessage, Source};
 use crate::kind::{Kind, Seq};
@@ -37,9 +37,9 @@ impl GossipProtocol {
         message: MessageRef<'_>,
         act: &mut dyn FnMut(ActionRef<'_>),
     ) {
-        let cards = self.engine.profiles();
+        let profiles = self.engine.profiles();
         let instant = self.clock.now();
-        let find = |name: &str| self.directory.find(cards, name);
+        let find = |name: &str| self.directory.find(profiles, name);
         match message {
             MessageRef::Ping { seq, from: name } => {
                 let member = find(name);
@@ -88,15 +88,15 @@ impl GossipProtocol {
                 self.handle_evidence(instant, act, from, ages, accusations);
             }
             MessageRef::Notices { notices } => {
-                let member = self.directory.at(cards, &from);
+                let member = self.directory.at(profiles, &from);
                 self.handle_notices(instant, act, from, member, NoticeMessage::Tell(notices));
             }
             MessageRef::Fetch { stamps } => {
-                let member = self.directory.at(cards, &from);
+                let member = self.directory.at(profiles, &from);
                 self.handle_notices(instant, act, from, member, NoticeMessage::Fetch(stamps));
             }
             MessageRef::Recent { recent } => {
-                let member = self.directory.at(cards, &from);
+                let member = self.directory.at(profiles, &from);
                 self.handle_notices(instant, act, from, member, NoticeMessage::Recent(recent));
             }
             MessageRef::Held { from: name, above, upto, stamps } => {
@@ -135,10 +135,10 @@ impl GossipProtocol {
         let (mut newcomers, mut received) =
             (Newcomers::default(), std::mem::take(&mut self.received));
         let is_view = matches!(message, MessageRef::Sync { .. });
-        let cards = self.engine.profiles();
+        let profiles = self.engine.profiles();
         incoming::translate(
             &mut self.directory,
-            cards,
+            profiles,
             &mut newcomers,
             instant,
             updates,
@@ -171,7 +171,7 @@ impl GossipProtocol {
         act: Act<'_>,
         address: SocketAddr,
         member: Option<MemberIdx>,
-        message: Incoming<'_, Card>,
+        message: Incoming<'_, MemberProfile>,
     ) {
         let source = Source { member, address };
         self.drive_ref(instant, act, |engine, now, out| {
@@ -185,7 +185,7 @@ impl GossipProtocol {
         instant: Instant,
         act: Act<'_>,
         from: SocketAddr,
-        message: Incoming<'_, Card>,
+        message: Incoming<'_, MemberProfile>,
     ) {
         let member = self.directory.at(self.engine.profiles(), &from);
         self.handle_from_member(instant, act, from, member, message);
@@ -218,10 +218,10 @@ impl GossipProtocol {
         if !self.last_gossip.take_from(from) {
             return;
         }
-        let cards = self.engine.profiles();
-        let source = Source { member: self.directory.at(cards, &from), address: from };
+        let profiles = self.engine.profiles();
+        let source = Source { member: self.directory.at(profiles, &from), address: from };
         let last = std::mem::take(&mut self.last_gossip);
-        let accused = last.accused(&self.directory, cards, accusations).into_iter();
+        let accused = last.accused(&self.directory, profiles, accusations).into_iter();
         self.drive_ref(instant, act, |engine, now, out| {
             engine.handle_evidence(now, source, last.ages(ages), accused, out);
         });

@@ -4,7 +4,7 @@
 //! that does not know the key reads it as a normal leave.
 
 use super::directory::{Directory, Newcomers};
-use super::profile::{Card, name};
+use super::profile::{MemberProfile, name};
 use super::{GossipAction, GossipProtocol};
 use crate::engine::{Accusers, Removal, Rumor};
 use crate::error::RemovalError;
@@ -12,13 +12,13 @@ use crate::member::{Member, MemberId, MemberState};
 use crate::message_ref::{MetadataRef, UpdateRef};
 
 /// Returns the metadata that marks a forced leave; `None` for all other updates.
-pub(super) fn mark<'a>(cards: &'a [Card], rumor: &Rumor) -> Option<MetadataRef<'a>> {
+pub(super) fn mark<'a>(profiles: &'a [MemberProfile], rumor: &Rumor) -> Option<MetadataRef<'a>> {
     let key = match rumor.removal {
         Removal::No => return None,
         Removal::Removed => Member::REMOVED,
         Removal::Pruned => Member::PRUNED,
     };
-    let by = rumor.accusers.iter().next().and_then(|(by, _)| name(cards, by));
+    let by = rumor.accusers.iter().next().and_then(|(by, _)| name(profiles, by));
     Some(MetadataRef::one(key, by.unwrap_or_default()))
 }
 
@@ -27,7 +27,7 @@ pub(super) fn mark<'a>(cards: &'a [Card], rumor: &Rumor) -> Option<MetadataRef<'
 #[inline]
 pub(super) fn read(
     directory: &Directory,
-    cards: &[Card],
+    profiles: &[MemberProfile],
     newcomers: &Newcomers<'_>,
     update: &UpdateRef<'_>,
     rumor: &mut Rumor,
@@ -40,7 +40,7 @@ pub(super) fn read(
         (None, Some(by)) => (Removal::Removed, by),
         (None, None) => return false,
     };
-    let by = directory.find_among(cards, newcomers, by);
+    let by = directory.find_among(profiles, newcomers, by);
     rumor.accusers = by.map(|by| Accusers::one(by, 0)).unwrap_or_default();
     rumor.removal = removal;
     true

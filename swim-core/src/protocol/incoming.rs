@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use super::directory::{Directory, Newcomers};
 use super::force_leave;
-use super::profile::Card;
+use super::profile::MemberProfile;
 use crate::engine::{Accusers, DigestRef, MemberIdx, Removal, Response, Rumor, Update};
 use crate::member::Incarnation;
 use crate::message::{Accusation, Digest};
@@ -31,27 +31,27 @@ const MAX_REPEATED_COPIES: usize = 8;
 /// here without a copy. `is_view` is true for the records of a `Sync`.
 pub(super) fn translate<'a>(
     directory: &mut Directory,
-    cards: &[Card],
+    profiles: &[MemberProfile],
     newcomers: &mut Newcomers<'a>,
     now: Instant,
     updates: Updates<'a>,
     is_view: bool,
-    translated: &mut Vec<Update<Card>>,
+    translated: &mut Vec<Update<MemberProfile>>,
 ) {
     if is_view {
         let missing = updates.len().saturating_sub(directory.len());
-        directory.reserve(cards, newcomers, missing);
+        directory.reserve(profiles, newcomers, missing);
         translated.reserve(updates.len());
     }
-    // After a changed profile, `cards` may differ from what the engine compares later updates with.
+    // After a change, `profiles` may differ from what the engine compares later updates with.
     let mut has_changes = false;
     let (mut copied_members, mut repeated_copies) = (BTreeSet::new(), 0);
     updates.for_each(|update| {
         if repeated_copies >= MAX_REPEATED_COPIES {
             return;
         }
-        let at = directory.intern(cards, newcomers, update.id);
-        let held = cards.get(at.0 as usize).and_then(Card::member);
+        let at = directory.intern(profiles, newcomers, update.id);
+        let held = profiles.get(at.0 as usize).and_then(MemberProfile::member);
         let mut rumor = Rumor {
             member: at,
             state: update.state,
@@ -61,7 +61,7 @@ pub(super) fn translate<'a>(
             accusers: Accusers::default(),
             removal: Removal::No,
         };
-        if force_leave::read(directory, cards, newcomers, update, &mut rumor) {
+        if force_leave::read(directory, profiles, newcomers, update, &mut rumor) {
             translated.push(Update { rumor, profile: None });
             return;
         }
@@ -79,7 +79,7 @@ pub(super) fn translate<'a>(
         // Unlike `push`, this builds the large value in place.
         translated.extend(iter::once_with(|| Update {
             rumor,
-            profile: if is_copied { card(directory, held, now, update) } else { None },
+            profile: if is_copied { copy_profile(directory, held, now, update) } else { None },
         }));
     });
 }
@@ -93,18 +93,18 @@ fn is_profile(held: &MemberRecord, update: &UpdateRef<'_>) -> bool {
 /// Copies the profile in an update, completed by the one in this node's table. `None` if the
 /// address of its member remains unknown.
 #[inline(always)]
-fn card(
+fn copy_profile(
     directory: &mut Directory,
     held: Option<&MemberRecord>,
     now: Instant,
     update: &UpdateRef<'_>,
-) -> Option<Card> {
+) -> Option<MemberProfile> {
     let address = update.address.as_ref().or(held.map(|member| &member.address))?;
     let metadata = match update.metadata {
         Some(metadata) => directory.share(metadata),
         None => held.map(|held| held.metadata.clone()).unwrap_or_default(),
     };
-    Some(Card(Some(MemberRecord::new(update, *address, metadata, now))))
+    Some(MemberProfile(Some(MemberRecord::new(update, *address, metadata, now))))
 }
 
 pub(super) fn digest(digest: &Digest) -> DigestRef<'_> {
@@ -135,13 +135,14 @@ pub(super) struct LastGossip {
 }
 
 impl LastGossip {
-    pub(super) fn set(&mut self, from: SocketAddr, updates: &[Update<Card>]) {
+    pub(super) fn set(&mut self, from: SocketAddr, updates: &[Update<MemberProfile>]) {
         self.from = Some(from);
         self.updates.clear();
         if self.updates.capacity() > KEPT_UPDATES {
             self.updates = Vec::new();
         }
-        let subject = |update: &Update<Card>| (update.rumor.member, update.rumor.incarnation);
+        let subject =
+            |update: &Update<MemberProfile>| (update.rumor.member, update.rumor.incarnation);
         self.updates.extend(updates.iter().map(subject));
     }
 
@@ -168,23 +169,27 @@ impl LastGossip {
     pub(super) fn accused(
         &self,
         directory: &Directory,
-        cards: &[Card],
+        profiles: &[MemberProfile],
         accusations: &[Accusation],
     ) -> Vec<(MemberIdx, Incarnation, Accusers)> {
         let of_one = accusations.chunk_by(|one, next| one.update == next.update);
         let accused = |of_one: &[Accusation]| {
             let (member, incarnation) = *self.updates.get(usize::from(of_one[0].update))?;
-            let accusers = accusers(directory, cards, of_one);
+            let accusers = accusers(directory, profiles, of_one);
             (!accusers.is_empty()).then_some((member, incarnation, accusers))
         };
         of_one.filter_map(accused).collect()
     }
 }
 
-fn accusers(directory: &Directory, cards: &[Card], accusations: &[Accusation]) -> Accusers {
+fn accusers(
+    directory: &Directory,
+    profiles: &[MemberProfile],
+    accusations: &[Accusation],
+) -> Accusers {
     let mut accusers = Accusers::default();
     for accusation in accusations {
-        if let Some(accuser) = directory.find(cards, accusation.accuser.as_str()) {
+        if let Some(accuser) = directory.find(profiles, accusation.accuser.as_str()) {
             accusers.insert(accuser, accusation.health);
         }
     }

@@ -8,7 +8,7 @@ use super::action_ref::{ActionRef, MemberEventRef, ProbeReportRef};
 use super::changes::ChangedRecord;
 use super::directory::Directory;
 use super::force_leave;
-use super::profile::{Card, NOWHERE, name};
+use super::profile::{MemberProfile, NOWHERE, name};
 use super::timer_name;
 use crate::engine::{
     Answer, Change, Dest, DigestRef, FailedProbe, MemberIdx, Message, NoticeMessage, Outgoing,
@@ -56,10 +56,10 @@ struct Route<'a> {
 }
 
 impl<'a> Route<'a> {
-    fn new(cards: &'a [Card], to: &'a Dest<SocketAddr>) -> Self {
+    fn new(profiles: &'a [MemberProfile], to: &'a Dest<SocketAddr>) -> Self {
         let (to, to_live) = match to {
             Dest::Address(address) => (address, false),
-            Dest::Member(at) => match cards[at.0 as usize].member() {
+            Dest::Member(at) => match profiles[at.0 as usize].member() {
                 Some(member) => (&member.address, member.state.is_live()),
                 None => (&NOWHERE, false),
             },
@@ -75,19 +75,24 @@ impl Outbox<'_> {
     }
 
     #[inline(always)]
-    fn send_message(&mut self, cards: &[Card], route: Route<'_>, message: Outgoing<'_>) {
-        let from = name(cards, self.me).unwrap_or_default();
+    fn send_message(
+        &mut self,
+        profiles: &[MemberProfile],
+        route: Route<'_>,
+        message: Outgoing<'_>,
+    ) {
+        let from = name(profiles, self.me).unwrap_or_default();
         let message = match message {
             Message::Ping { seq } => MessageRef::Ping { seq, from },
             Message::Ack { seq, member, coordinate } => {
-                let Some(from) = member.and_then(|member| name(cards, member)) else { return };
+                let Some(from) = member.and_then(|member| name(profiles, member)) else { return };
                 match coordinate {
                     None => MessageRef::Ack { seq, from },
                     Some(coordinate) => MessageRef::LocatedAck { seq, from, coordinate },
                 }
             }
             Message::PingReq { seq, target } => {
-                let Some(target) = target.and_then(|member| name(cards, member)) else { return };
+                let Some(target) = target.and_then(|member| name(profiles, member)) else { return };
                 MessageRef::PingReq { seq, from, target }
             }
             Message::Nack { seq, .. } => MessageRef::Nack { seq, from },
@@ -98,7 +103,7 @@ impl Outbox<'_> {
             Message::Gossip(rumors)
             | Message::Sync(rumors)
             | Message::Delta { updates: rumors, .. } => {
-                return self.send_updates(cards, route, &message, rumors);
+                return self.send_updates(profiles, route, &message, rumors);
             }
         };
         self.act_send(route, message);
@@ -106,7 +111,7 @@ impl Outbox<'_> {
 
     fn send_event_message(
         &mut self,
-        cards: &[Card],
+        profiles: &[MemberProfile],
         route: Route<'_>,
         message: NoticeMessage<'_, UserNotice>,
     ) {
@@ -115,11 +120,11 @@ impl Outbox<'_> {
             NoticeMessage::Fetch(stamps) => MessageRef::Fetch { stamps },
             NoticeMessage::Recent(recent) => MessageRef::Recent { recent },
             NoticeMessage::Held { above, upto, stamps } => {
-                let Some(from) = name(cards, self.me) else { return };
+                let Some(from) = name(profiles, self.me) else { return };
                 MessageRef::Held { from, above, upto, stamps }
             }
             NoticeMessage::Answer(Answer { query, from, to, relay, response }) => {
-                let named = |member: Option<MemberIdx>| name(cards, member?);
+                let named = |member: Option<MemberIdx>| name(profiles, member?);
                 let (Some(from), Some(to)) = (named(from), named(to)) else { return };
                 let (payload, declined) = match response {
                     Response::Heard => (None, None),
@@ -136,18 +141,18 @@ impl Outbox<'_> {
     /// accusers to send.
     fn send_updates(
         &mut self,
-        cards: &[Card],
+        profiles: &[MemberProfile],
         route: Route<'_>,
         message: &Outgoing<'_>,
         rumors: &[Rumor],
     ) {
-        let is_known = |rumor: &Rumor| name(cards, rumor.member).is_some();
+        let is_known = |rumor: &Rumor| name(profiles, rumor.member).is_some();
         if !rumors.iter().all(is_known) {
             let known: Vec<Rumor> = rumors.iter().copied().filter(is_known).collect();
-            return self.send_updates(cards, route, message, &known);
+            return self.send_updates(profiles, route, message, &known);
         }
         let is_view = matches!(message, Message::Sync(_));
-        let named = NamedUpdates { cards, rumors, is_view };
+        let named = NamedUpdates { profiles, rumors, is_view };
         let updates = Updates::of_list(&named);
         match message {
             Message::Sync(_) => self.act_send(route, MessageRef::Sync { members: updates }),
@@ -156,14 +161,14 @@ impl Outbox<'_> {
             }
             _ => {
                 self.act_send(route, MessageRef::Gossip { updates });
-                self.send_evidence(cards, route, rumors);
+                self.send_evidence(profiles, route, rumors);
             }
         }
     }
 
     /// Sends the `Evidence` for a `Gossip`, if it needs one. The sender of a datagram counts as the
     /// accuser if none is named. A stream does not show its sender, so all accusers are named.
-    fn send_evidence(&mut self, cards: &[Card], route: Route<'_>, rumors: &[Rumor]) {
+    fn send_evidence(&mut self, profiles: &[MemberProfile], route: Route<'_>, rumors: &[Rumor]) {
         // `max_piggyback` is at most 255.
         let mut ages = [0; u8::MAX as usize];
         let mut has_ages = false;
@@ -174,7 +179,7 @@ impl Outbox<'_> {
             let is_forwarded = |(accuser, _)| route.by_stream || accuser != self.me;
             let is_accusation = matches!(rumor.state, MemberState::Suspect | MemberState::Dead);
             if is_accusation && rumor.accusers.iter().any(is_forwarded) {
-                accusations.extend(named_accusers(cards, update, rumor));
+                accusations.extend(named_accusers(profiles, update, rumor));
             }
         }
         let ages = if has_ages { &ages[..rumors.len().min(ages.len())] } else { &[] };
@@ -185,13 +190,13 @@ impl Outbox<'_> {
 
     fn event<'a>(
         &self,
-        cards: &'a [Card],
+        profiles: &'a [MemberProfile],
         change: &Change,
         updated: bool,
         from: Option<&SocketAddr>,
     ) -> Option<MemberEventRef<'a>> {
         let kind = EventKind::of(change, change.member == self.me, updated)?;
-        let member = cards[change.member.0 as usize].member()?;
+        let member = profiles[change.member.0 as usize].member()?;
         Some(MemberEventRef {
             kind,
             member: &member.id.0,
@@ -200,48 +205,58 @@ impl Outbox<'_> {
             old_state: change.old.filter(|_| !change.hidden),
             state: change.new.filter(|_| kind != EventKind::Forgotten),
             incarnation: change.incarnation,
-            by: change.cause.by.and_then(|by| name(cards, by)),
+            by: change.cause.by.and_then(|by| name(profiles, by)),
             reason: change.cause.reason,
         })
     }
 }
 
-impl Output<Card> for Outbox<'_> {
+impl Output<MemberProfile> for Outbox<'_> {
     #[inline(always)]
-    fn send(&mut self, cards: &[Card], to: Dest<SocketAddr>, message: Outgoing<'_>) {
-        self.send_message(cards, Route::new(cards, &to), message);
+    fn send(&mut self, profiles: &[MemberProfile], to: Dest<SocketAddr>, message: Outgoing<'_>) {
+        self.send_message(profiles, Route::new(profiles, &to), message);
     }
 
-    fn send_again(&mut self, cards: &[Card], to: Dest<SocketAddr>, message: Outgoing<'_>) {
-        let route = Route { again: true, ..Route::new(cards, &to) };
-        self.send_message(cards, route, message);
+    fn send_again(
+        &mut self,
+        profiles: &[MemberProfile],
+        to: Dest<SocketAddr>,
+        message: Outgoing<'_>,
+    ) {
+        let route = Route { again: true, ..Route::new(profiles, &to) };
+        self.send_message(profiles, route, message);
     }
 
-    fn send_by_stream(&mut self, cards: &[Card], to: Dest<SocketAddr>, message: Outgoing<'_>) {
-        let route = Route { by_stream: true, ..Route::new(cards, &to) };
-        self.send_message(cards, route, message);
+    fn send_by_stream(
+        &mut self,
+        profiles: &[MemberProfile],
+        to: Dest<SocketAddr>,
+        message: Outgoing<'_>,
+    ) {
+        let route = Route { by_stream: true, ..Route::new(profiles, &to) };
+        self.send_message(profiles, route, message);
     }
 
     fn send_notices(
         &mut self,
-        cards: &[Card],
+        profiles: &[MemberProfile],
         to: Dest<SocketAddr>,
         message: NoticeMessage<'_, UserNotice>,
     ) {
-        self.send_event_message(cards, Route::new(cards, &to), message);
+        self.send_event_message(profiles, Route::new(profiles, &to), message);
     }
 
     fn send_notices_by_stream(
         &mut self,
-        cards: &[Card],
+        profiles: &[MemberProfile],
         to: Dest<SocketAddr>,
         message: NoticeMessage<'_, UserNotice>,
     ) {
-        let route = Route { by_stream: true, ..Route::new(cards, &to) };
-        self.send_event_message(cards, route, message);
+        let route = Route { by_stream: true, ..Route::new(profiles, &to) };
+        self.send_event_message(profiles, route, message);
     }
 
-    fn notice(&mut self, _cards: &[Card], notice: &Notice<UserNotice>) {
+    fn notice(&mut self, _profiles: &[MemberProfile], notice: &Notice<UserNotice>) {
         let Said::Whole(said) = &notice.said else { return };
         let Stamp { ltime, id } = notice.stamp;
         (self.act)(ActionRef::Other(match said.clone() {
@@ -250,8 +265,14 @@ impl Output<Card> for Outbox<'_> {
         }));
     }
 
-    fn answered(&mut self, cards: &[Card], id: u64, from: MemberIdx, response: Response<'_>) {
-        let Some(from) = name(cards, from).map(MemberId::from) else { return };
+    fn answered(
+        &mut self,
+        profiles: &[MemberProfile],
+        id: u64,
+        from: MemberIdx,
+        response: Response<'_>,
+    ) {
+        let Some(from) = name(profiles, from).map(MemberId::from) else { return };
         (self.act)(ActionRef::Other(match response {
             Response::Heard => GossipAction::QueryAck { id, from },
             Response::Answer(payload) => {
@@ -265,24 +286,29 @@ impl Output<Card> for Outbox<'_> {
         self.claimed = Some(at);
     }
 
-    fn probe_failed(&mut self, cards: &[Card], probe: &FailedProbe<'_>) {
+    fn probe_failed(&mut self, profiles: &[MemberProfile], probe: &FailedProbe<'_>) {
         if !self.events {
             return;
         }
-        let report = ProbeReportRef { cards, probe, now: self.now };
+        let report = ProbeReportRef { profiles, probe, now: self.now };
         (self.act)(ActionRef::ProbeFailed(report));
     }
 
-    fn changed(&mut self, cards: &mut [Card], change: Change, replaced: Option<Card>) {
+    fn changed(
+        &mut self,
+        profiles: &mut [MemberProfile],
+        change: Change,
+        replaced: Option<MemberProfile>,
+    ) {
         let at = change.member.0 as usize;
-        if let (Some(member), Some(state)) = (cards[at].0.as_mut(), change.new) {
+        if let (Some(member), Some(state)) = (profiles[at].0.as_mut(), change.new) {
             member.set(state, change.incarnation, self.instant);
         }
         let was_live = change.old.is_some_and(|state| state.is_live());
         self.has_new_member |= !was_live && change.new.is_some_and(|state| state.is_live());
-        let before = replaced.as_ref().and_then(Card::member);
+        let before = replaced.as_ref().and_then(MemberProfile::member);
         let (mut updated, mut has_new_metadata, mut has_new_term) = (false, false, false);
-        if let (Some(before), Some(now)) = (before, cards[at].member()) {
+        if let (Some(before), Some(now)) = (before, profiles[at].member()) {
             let (old_term, new_term) = (before.term(), now.term());
             has_new_term = old_term.count != new_term.count;
             has_new_metadata = match old_term == new_term {
@@ -299,16 +325,16 @@ impl Output<Card> for Outbox<'_> {
             changes.push(ChangedRecord { index: change.member, has_new_term });
         }
         if has_new_profile {
-            self.directory.moved(cards, change.member, from);
+            self.directory.moved(profiles, change.member, from);
         }
         let old_state = change.old.unwrap_or(MemberState::Dead);
         if let Some(new_state) = change.new.filter(|new| *new != old_state)
-            && let Some(member) = name(cards, change.member)
+            && let Some(member) = name(profiles, change.member)
         {
             (self.act)(ActionRef::MembershipChange { member, old_state, new_state });
         }
         if self.events
-            && let Some(mut event) = self.event(cards, &change, updated, other)
+            && let Some(mut event) = self.event(profiles, &change, updated, other)
         {
             let needs_update_event = match event.kind {
                 EventKind::Updated => false,
@@ -323,15 +349,15 @@ impl Output<Card> for Outbox<'_> {
             }
         }
         if change.new.is_none() {
-            self.directory.forget(cards, change.member);
+            self.directory.forget(profiles, change.member);
         }
     }
 
-    fn timer_set(&mut self, cards: &[Card], timer: Timer, at: Time) {
+    fn timer_set(&mut self, profiles: &[MemberProfile], timer: Timer, at: Time) {
         if !self.named_timers {
             return;
         }
-        if let Some(name) = timer_name::name(timer, cards) {
+        if let Some(name) = timer_name::name(timer, profiles) {
             let delay = at.since(self.now).max(LEAST_DELAY);
             (self.act)(ActionRef::Other(GossipAction::ScheduleTimer { name, delay }));
         }
@@ -356,7 +382,7 @@ fn split_off_update<'a>(event: &mut MemberEventRef<'a>) -> Option<MemberEventRef
 
 /// Updates of the engine, with the profiles of their members.
 struct NamedUpdates<'a> {
-    cards: &'a [Card],
+    profiles: &'a [MemberProfile],
     rumors: &'a [Rumor],
     /// True for the records of a view, which always have an address.
     is_view: bool,
@@ -371,29 +397,29 @@ impl UpdateList for NamedUpdates<'_> {
         let rumor = &self.rumors[index];
         let Rumor { state, incarnation, .. } = *rumor;
         let bare = |id| UpdateRef { id, state, incarnation, address: None, metadata: None };
-        let Some(member) = self.cards[rumor.member.0 as usize].member() else { return bare("") };
+        let Some(member) = self.profiles[rumor.member.0 as usize].member() else { return bare("") };
         if rumor.with_profile && rumor.removal == Removal::No {
             let (address, metadata) = (Some(member.address), Some((&member.metadata).into()));
             return UpdateRef { address, metadata, ..bare(&member.id.0) };
         }
         let address = self.is_view.then_some(member.address);
-        let metadata = force_leave::mark(self.cards, rumor);
+        let metadata = force_leave::mark(self.profiles, rumor);
         UpdateRef { address, metadata, ..bare(&member.id.0) }
     }
 
     fn last_update(&self, index: usize) -> Option<Instant> {
         let member = self.rumors[index].member;
-        self.cards[member.0 as usize].member().map(|member| member.last_update)
+        self.profiles[member.0 as usize].member().map(|member| member.last_update)
     }
 }
 
 fn named_accusers<'a>(
-    cards: &'a [Card],
+    profiles: &'a [MemberProfile],
     update: u8,
     rumor: &'a Rumor,
 ) -> impl Iterator<Item = Accusation> + use<'a> {
     rumor.accusers.iter().filter_map(move |(accuser, health)| {
-        Some(Accusation { update, accuser: name(cards, accuser)?.into(), health })
+        Some(Accusation { update, accuser: name(profiles, accuser)?.into(), health })
     })
 }
 

@@ -13,12 +13,12 @@ use crate::wire_size;
 
 /// The profile of a member, or an index that is not in use.
 #[derive(Debug, Default)]
-pub(super) struct Card(pub(super) Option<MemberRecord>);
+pub(super) struct MemberProfile(pub(super) Option<MemberRecord>);
 
 /// The address of an index that is not in use.
 pub(super) const NOWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
-impl Card {
+impl MemberProfile {
     /// Returns the profile of this node.
     pub(super) fn own(member: &Member) -> Self {
         Self(Some(MemberRecord::from_member(member)))
@@ -30,12 +30,12 @@ impl Card {
 }
 
 /// Returns the name of a member, if it has a profile.
-pub(super) fn name(cards: &[Card], member: MemberIdx) -> Option<&str> {
-    cards.get(member.0 as usize).and_then(Card::member).map(|member| member.id.as_str())
+pub(super) fn name(profiles: &[MemberProfile], member: MemberIdx) -> Option<&str> {
+    profiles.get(member.0 as usize).and_then(MemberProfile::member).map(|member| member.id.as_str())
 }
 
 /// Profiles are equal if address and metadata are. State and incarnation do not belong to them.
-impl PartialEq for Card {
+impl PartialEq for MemberProfile {
     fn eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
             (Some(a), Some(b)) => place(a) == place(b) && a.metadata == b.metadata,
@@ -45,7 +45,7 @@ impl PartialEq for Card {
     }
 }
 
-impl Profile for Card {
+impl Profile for MemberProfile {
     type Address = SocketAddr;
     type Body = UserNotice;
 

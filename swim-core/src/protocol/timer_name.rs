@@ -1,7 +1,7 @@
 //! Names of timers for callers that keep them, such as `probe_timeout_<id>`.
 
 use super::directory::Directory;
-use super::profile::Card;
+use super::profile::MemberProfile;
 use crate::engine::{MemberIdx, Timer};
 
 const PROBE: &str = "probe_timeout_";
@@ -13,9 +13,9 @@ const VERIFY: &str = "verify_";
 const RELAY: &str = "relay_";
 
 /// Returns the name of a timer; `None` if the caller does not keep it.
-pub(super) fn name(timer: Timer, cards: &[Card]) -> Option<String> {
+pub(super) fn name(timer: Timer, profiles: &[MemberProfile]) -> Option<String> {
     let of = |prefix: &str, member: MemberIdx| {
-        let member = cards.get(member.0 as usize).and_then(Card::member)?;
+        let member = profiles.get(member.0 as usize).and_then(MemberProfile::member)?;
         Some(format!("{prefix}{}", member.id))
     };
     match timer {
@@ -39,8 +39,12 @@ pub(super) fn name(timer: Timer, cards: &[Card]) -> Option<String> {
 }
 
 /// Returns the timer of a name; `None` if no such timer exists.
-pub(super) fn parse(name: &str, directory: &Directory, cards: &[Card]) -> Option<Timer> {
-    let of = |id: &str| directory.find(cards, id);
+pub(super) fn parse(
+    name: &str,
+    directory: &Directory,
+    profiles: &[MemberProfile],
+) -> Option<Timer> {
+    let of = |id: &str| directory.find(profiles, id);
     match name {
         "gossip" => return Some(Timer::Gossip),
         "spread" => return Some(Timer::Spread),
