@@ -6,7 +6,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
-use swim_cluster::internal::{Knowledge, Right};
+use swim_cluster::internal::Right;
 use swim_cluster::{MemberState, MemberView};
 use swim_util::json::JsonText;
 
@@ -28,7 +28,7 @@ fn json(value: Value) -> Response {
 
 /// Each member answers from its own copy, so it is its own leader once it has that copy.
 fn leader_address(api: &Api) -> Option<SocketAddr> {
-    let has_copy = api.catalog.index().knowledge != Knowledge::Fetching;
+    let has_copy = api.catalog.index().has_copy();
     has_copy.then(|| api.catalog.node().advertise_addr())
 }
 

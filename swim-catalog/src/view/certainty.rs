@@ -1,4 +1,6 @@
 //! The one answer to "is it gone, or does this member not know?". DNS and Consul's API translate it.
+//!
+//! All that the catalog concludes from a row of [`Knowledge`] is here, so a new row has one place.
 
 use swim_cluster::internal::Knowledge;
 
@@ -64,5 +66,38 @@ pub(crate) fn certainty(index: &Index, scope: Scope<'_>) -> Certainty {
             stale_if(index.stale_members.iter().any(|it| it.eq_ignore_ascii_case(name)))
         }
         (Knowledge::Complete, Scope::Everything) => stale_if(!index.stale_members.is_empty()),
+    }
+}
+
+impl Index {
+    /// Returns true once the first fetch is over, or the member answers without it.
+    pub(crate) fn has_copy(&self) -> bool {
+        self.knowledge != Knowledge::Fetching
+    }
+
+    /// Returns true if anything that the index lacks is gone.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.knowledge == Knowledge::Complete
+    }
+
+    /// Returns true if the member has restarted, and awaits former members or their keys.
+    pub(crate) fn is_awaiting(&self) -> bool {
+        matches!(self.knowledge, Knowledge::Unjoined | Knowledge::Awaiting)
+    }
+
+    /// Returns true if the member has restarted, has found nobody, and no longer waits.
+    pub(crate) fn has_given_up(&self) -> bool {
+        self.knowledge == Knowledge::Alone
+    }
+
+    /// Returns true if the index as a whole may be old.
+    pub(crate) fn is_stale(&self) -> bool {
+        self.is_isolated || self.is_in_doubt || self.is_awaiting() || self.has_given_up()
+    }
+
+    /// Returns true if the other hosts are more likely gone than cut off. Clients then get the
+    /// member's own instances, if one fits.
+    pub(crate) fn prefers_own(&self) -> bool {
+        self.is_isolated && matches!(self.knowledge, Knowledge::Alone | Knowledge::LongIsolated)
     }
 }
