@@ -2,6 +2,10 @@
 //!
 //! A silent member holds such a stream for seconds. Many of them must not take the streams by which
 //! this node reaches the others, or it would take itself for cut off.
+//!
+//! The core limits the streams that it opens to suspects in a probe interval (`MAX_STREAMS` in
+//! `swim-core/src/engine/detection/suspicion/monitors.rs`). It exempts the last ping before a
+//! verdict. The limits here count the open streams, and exempt no ping of a suspect.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -50,7 +54,8 @@ pub(crate) struct Pings {
 }
 
 impl Pings {
-    /// Returns true if streams are scarce, and a recent ping can stand for a further one.
+    /// Returns true if streams are scarce, and a recent ping can stand for a further one. The core
+    /// is not informed, because TCP still tries to deliver the recent ping.
     pub(super) fn is_needless(&self, to: SocketAddr, now: Instant) -> bool {
         self.open.len() >= SCARCE
             && self.open.values().any(|&(it, start)| it == to && now < start + TWO_ATTEMPTS)

@@ -5,7 +5,13 @@
 //! among them. In a larger cluster, a hash of both names picks half as many, so that each member
 //! knows which others to [ask](crate::engine::detection::probe::inquiry).
 //!
-//! The last ping is not rationed: each member sends its own, because its verdict rests on that.
+//! The core does not ration the last ping: each member sends its own, because its verdict rests on
+//! that. The driver can still lack streams. `swim-node/src/outbox/pings.rs` has two limits that
+//! apply to the last ping too:
+//!
+//! - While streams are scarce, it drops a ping if a recent one to that address is still open. It
+//!   does not inform the core, which counts the ping as sent.
+//! - When the streams for suspects are used up, it reports `Connection::NotOpened`.
 
 use std::time::Duration;
 
