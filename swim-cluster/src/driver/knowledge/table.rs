@@ -112,3 +112,79 @@ impl Situation {
         row.max(before)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::Knowledge::*;
+    use super::*;
+
+    const fn seconds(count: u64) -> Duration {
+        Duration::from_secs(count)
+    }
+
+    /// A node that has restarted `time` seconds ago, and has joined its peers.
+    fn restarted(time: u64, former: Former, fetched: Fetched) -> Situation {
+        Situation {
+            since_restart: Some(seconds(time)),
+            isolation: None,
+            tolerated_pause: seconds(5),
+            has_joined: true,
+            has_peers: true,
+            former,
+            fetched,
+        }
+    }
+
+    fn late(time: u64, fetched: Fetched) -> Situation {
+        restarted(time, Former::Late(seconds(time)), fetched)
+    }
+
+    #[test]
+    fn each_documented_situation_has_its_row() {
+        let joined = |time, fetched| restarted(time, Former::Absent, fetched);
+        let new =
+            Situation { since_restart: None, ..restarted(0, Former::Nobody, Fetched::AllPeers) };
+        let unjoined = |time| Situation {
+            has_joined: false,
+            has_peers: false,
+            ..late(time, Fetched::Nothing)
+        };
+        let seed = |time| Situation { has_peers: false, ..late(time, Fetched::Nothing) };
+        let last_seed = |time| Situation { has_peers: false, ..joined(time, Fetched::AllPeers) };
+        let deserted = |time| Situation { has_peers: false, ..joined(time, Fetched::Nothing) };
+        let isolated = |time| Situation { isolation: Some(seconds(time)), ..new };
+        let long_pause = |it| Situation { tolerated_pause: seconds(600), ..it };
+        // The numbers are those of the table in `docs/internals/restarts.md`.
+        let rows = [
+            (1, Fetching, new, Fetching),
+            (1, Fetching, late(60, Fetched::Nothing), Fetching),
+            (1, Fetching, joined(9, Fetched::OnePeer), Fetching),
+            (2, Awaiting, joined(1, Fetched::Everything), Complete),
+            (3, Fetching, late(1, Fetched::OnePeer), Awaiting),
+            (3, Fetching, joined(1, Fetched::AllPeers), Awaiting),
+            (3, Fetching, joined(10, Fetched::OnePeer), Awaiting),
+            (3, Unjoined, late(20, Fetched::Nothing), Awaiting),
+            (3, Awaiting, late(600, Fetched::AllPeers), Awaiting),
+            (4, Fetching, unjoined(9), Fetching),
+            (4, Fetching, unjoined(10), Unjoined),
+            (4, Unjoined, unjoined(600), Unjoined),
+            (5, Fetching, seed(9), Fetching),
+            (5, Fetching, seed(10), Awaiting),
+            (5, Awaiting, seed(119), Awaiting),
+            (5, Awaiting, long_pause(seed(599)), Awaiting),
+            (5, Awaiting, last_seed(9), Awaiting),
+            (5, Awaiting, deserted(119), Awaiting),
+            (6, Awaiting, seed(120), Alone),
+            (6, Awaiting, last_seed(10), Alone),
+            (6, Awaiting, deserted(120), Alone),
+            (6, Alone, late(130, Fetched::OnePeer), Alone),
+            (7, Complete, isolated(59), Isolated),
+            (7, Isolated, isolated(60), LongIsolated),
+            (7, Isolated, long_pause(isolated(599)), Isolated),
+            (7, LongIsolated, new, Complete),
+        ];
+        for (row, before, situation, expected) in rows {
+            assert_eq!(situation.row(before), expected, "row {row}: {before:?}, {situation:?}");
+        }
+    }
+}
