@@ -73,43 +73,61 @@ pub(super) struct Situation {
 impl Situation {
     /// Returns the row that follows on the row `before`.
     pub(super) fn row(&self, before: Knowledge) -> Knowledge {
-        let outlasts = |time, least: Duration| time >= least.max(self.tolerated_pause);
         if before.has_known_cluster() || self.fetched == Fetched::Everything {
-            return match self.isolation {
-                None => Knowledge::Complete,
-                Some(time) if outlasts(time, LONG_ISOLATION) => Knowledge::LongIsolated,
-                Some(_) => Knowledge::Isolated,
-            };
+            return self.row_by_isolation();
         }
         let Some(since_restart) = self.since_restart else { return Knowledge::Fetching };
-        let is_overdue = since_restart >= JOIN_TIME;
-        let has_contact = self.has_peers && self.isolation.is_none();
-        let has_given_up = match self.former {
-            Former::Late(waited) => outlasts(waited, REBOOT_TIME),
-            // It has lost its peers during the fetch.
-            _ if self.fetched < Fetched::AllPeers => outlasts(since_restart, REBOOT_TIME),
-            Former::Absent => is_overdue && !self.has_peers,
-            Former::Gone | Former::Nobody => false,
+        let row = if !self.has_joined {
+            if since_restart >= JOIN_TIME { Knowledge::Unjoined } else { Knowledge::Fetching }
+        } else if !self.has_contact() && self.has_given_up(since_restart) {
+            Knowledge::Alone
+        } else if before != Knowledge::Fetching || self.can_end_fetch(since_restart) {
+            Knowledge::Awaiting
+        } else {
+            Knowledge::Fetching
         };
+        row.max(before)
+    }
+
+    /// Returns the row of a node that has known its cluster.
+    fn row_by_isolation(&self) -> Knowledge {
+        match self.isolation {
+            None => Knowledge::Complete,
+            Some(time) if time >= self.at_least_pause(LONG_ISOLATION) => Knowledge::LongIsolated,
+            Some(_) => Knowledge::Isolated,
+        }
+    }
+
+    /// Returns true if a node without contact has waited long enough for its former members.
+    fn has_given_up(&self, since_restart: Duration) -> bool {
+        let reboot_time = self.at_least_pause(REBOOT_TIME);
+        match self.former {
+            Former::Late(waited) => waited >= reboot_time,
+            // It has lost its peers during the fetch.
+            _ if self.fetched < Fetched::AllPeers => since_restart >= reboot_time,
+            Former::Absent => since_restart >= JOIN_TIME && !self.has_peers,
+            Former::Gone | Former::Nobody => false,
+        }
+    }
+
+    /// Returns true if clients are to get the instances that the node has so far.
+    fn can_end_fetch(&self, since_restart: Duration) -> bool {
+        let is_overdue = since_restart >= JOIN_TIME;
         // Without late members, the whole fetch is about to end, unless a silent one delays it.
         let enough = match self.former {
             Former::Late(_) => Fetched::OnePeer,
             _ if is_overdue => Fetched::OnePeer,
             _ => Fetched::AllPeers,
         };
-        let row = if !self.has_joined {
-            if is_overdue { Knowledge::Unjoined } else { Knowledge::Fetching }
-        } else if !has_contact && has_given_up {
-            Knowledge::Alone
-        } else if self.fetched >= enough
-            || before != Knowledge::Fetching
-            || is_overdue && !has_contact
-        {
-            Knowledge::Awaiting
-        } else {
-            Knowledge::Fetching
-        };
-        row.max(before)
+        self.fetched >= enough || is_overdue && !self.has_contact()
+    }
+
+    fn has_contact(&self) -> bool {
+        self.has_peers && self.isolation.is_none()
+    }
+
+    fn at_least_pause(&self, time: Duration) -> Duration {
+        time.max(self.tolerated_pause)
     }
 }
 
