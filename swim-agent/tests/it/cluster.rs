@@ -14,30 +14,9 @@ use crate::common::{
 };
 use crate::metrics::get;
 
-/// Starts agents with these names and waits until they see each other.
-fn cluster(names: &[&str]) -> Vec<Agent> {
-    cluster_with(names, &[])
-}
-
-/// Starts the same agents with more arguments.
-fn cluster_with(names: &[&str], args: &[&str]) -> Vec<Agent> {
-    let mut agents = vec![Agent::start(names[0], args)];
-    let seed = agents[0].gossip.to_string();
-    for name in &names[1..] {
-        agents.push(Agent::start(name, &[args, &["--join", &seed]].concat()));
-    }
-    let states = states(names, "alive");
-    agents.iter().for_each(|agent| agent.until_states(&states));
-    agents
-}
-
-fn states(names: &[&str], state: &str) -> String {
-    names.iter().map(|name| format!("{name}:{state}")).collect::<Vec<_>>().join(" ")
-}
-
 #[test]
 fn killed_agent_becomes_dead() {
-    let mut agents = cluster(&["a", "b", "c"]);
+    let mut agents = Agent::group(["a", "b", "c"], &[]);
     agents[2].process.kill();
     agents[0].until_states("a:alive b:alive c:dead");
     agents[1].until_states("a:alive b:alive c:dead");
@@ -45,7 +24,7 @@ fn killed_agent_becomes_dead() {
 
 #[test]
 fn restart_on_another_port_is_accepted() {
-    let mut agents = cluster(&["a", "b", "c"]);
+    let mut agents = Agent::group(["a", "b", "c"], &[]);
     let before = text(&agents[0].members()["c"]["incarnation"]).parse::<u64>().unwrap();
     agents[2].process.kill();
     // The restart follows at once, perhaps before the others have detected the death.
@@ -65,7 +44,7 @@ fn restart_on_another_port_is_accepted() {
 
 #[test]
 fn leave_command_stops_agent_and_marks_it_left() {
-    let mut agents = cluster(&["a", "b", "c"]);
+    let mut agents = Agent::group(["a", "b", "c"], &[]);
     assert_eq!(agents[2].ok(&["leave"]), "c left cluster swim\n");
     assert_eq!(agents[2].process.wait().code(), Some(0));
     agents[0].until_states("a:alive b:alive c:left");
@@ -74,7 +53,7 @@ fn leave_command_stops_agent_and_marks_it_left() {
 
 #[test]
 fn every_concurrent_leave_request_is_answered() {
-    let mut agents = cluster(&["a", "b", "c"]);
+    let mut agents = Agent::group(["a", "b", "c"], &[]);
     // Members paused by SIGSTOP do not confirm the leave message, so leaving takes a second.
     agents[1].process.signal(Signal::STOP);
     agents[2].process.signal(Signal::STOP);
@@ -89,7 +68,7 @@ fn every_concurrent_leave_request_is_answered() {
 
 #[test]
 fn sigterm_and_sigint_leave_gracefully() {
-    let mut agents = cluster(&["a", "b", "c"]);
+    let mut agents = Agent::group(["a", "b", "c"], &[]);
     agents[2].process.signal(Signal::TERM);
     assert_eq!(agents[2].process.wait().code(), Some(0));
     agents[0].until_states("a:alive b:alive c:left");
@@ -109,7 +88,7 @@ fn open_event_stream_does_not_delay_shutdown() {
 
 #[test]
 fn agents_stopped_together_exit_cleanly() {
-    let mut agents = cluster(&["a", "b", "c", "d", "e", "f"]);
+    let mut agents = Agent::group(["a", "b", "c", "d", "e", "f"], &[]);
     let start = Instant::now();
     agents.iter().for_each(|agent| agent.process.signal(Signal::TERM));
     for agent in &mut agents {
@@ -124,7 +103,7 @@ fn agents_stopped_together_exit_cleanly() {
 fn agents_stopped_together_are_marked_left() {
     // A lost leave would show as a suspicion that does not end.
     let names = ["a", "b", "c", "v", "w", "x", "y", "z"];
-    let mut agents = cluster_with(&names, &long_suspicions());
+    let mut agents = Vec::from(Agent::group(names, &long_suspicions()));
     let leavers = agents.split_off(3);
     leavers.iter().for_each(|agent| agent.process.signal(Signal::TERM));
     for mut agent in leavers {
@@ -163,7 +142,7 @@ fn agent_of_another_cluster_cannot_join() {
 #[test]
 fn second_signal_stops_the_agent_at_once() {
     // An agent waits for a moment if no member confirms its leave message.
-    let mut agents = cluster(&["a", "b", "c"]);
+    let mut agents = Agent::group(["a", "b", "c"], &[]);
     agents[1].process.signal(Signal::STOP);
     agents[2].process.signal(Signal::STOP);
     agents[0].process.signal(Signal::TERM);

@@ -29,11 +29,7 @@ fn start(place: &Path, name: &str, args: &[&str]) -> Agent {
 /// Starts three agents that know each other, each with a data directory. Two of them joined through
 /// a seed.
 fn cluster(place: &Path) -> Vec<Agent> {
-    let a = start(place, "a", &[]);
-    let seed = a.gossip.to_string();
-    let others = ["b", "c"].map(|name| start(place, name, &["--join", &seed]));
-    let agents: Vec<Agent> = [a].into_iter().chain(others).collect();
-    agents.iter().for_each(|agent| agent.until_states("a:alive b:alive c:alive"));
+    let agents = Agent::group_by(["a", "b", "c"], |name, join| start(place, name, join));
     until("each has saved the others", || {
         let has_saved = |name| {
             let state = state::read(&place.join(name)).expect("a state");
@@ -42,7 +38,7 @@ fn cluster(place: &Path) -> Vec<Agent> {
         };
         ["a", "b", "c"].into_iter().all(has_saved)
     });
-    agents
+    agents.into()
 }
 
 /// Starts an agent again at its address, without seeds.

@@ -27,14 +27,9 @@ fn copy(path: &str, name: &str) -> String {
 /// Starts agents a, b and c with keyring files of the same names, and waits until they know each
 /// other.
 fn cluster(ring: &str) -> [Agent; 3] {
-    let a = Agent::start("a", &["--keyring-file", &copy(ring, "a")]);
-    let join = a.gossip.to_string();
-    let [b, c] = ["b", "c"]
-        .map(|name| Agent::start(name, &["--join", &join, "--keyring-file", &copy(ring, name)]));
-    for agent in [&a, &b, &c] {
-        agent.until_states("a:alive b:alive c:alive");
-    }
-    [a, b, c]
+    Agent::group_by(["a", "b", "c"], |name, join| {
+        Agent::start(name, &[join, &["--keyring-file", &copy(ring, name)]].concat())
+    })
 }
 
 #[test]

@@ -18,19 +18,16 @@ fn cluster(args: &[&str]) -> Vec<Agent> {
 
 /// Starts the same agents with the usual suspicions.
 fn cluster_with_deaths(args: &[&str]) -> Vec<Agent> {
-    let first = Agent::start("n1", &[args, &["--meta", "role=db"]].concat());
-    let seed = first.gossip.to_string();
-    let mut agents = vec![first];
-    for (name, role) in [("n2", "role=web"), ("n3", "role=db"), ("n4", "role=web")] {
-        agents.push(Agent::start(name, &[args, &["--join", &seed, "--meta", role]].concat()));
-    }
+    let agents = Agent::group_by(["n1", "n2", "n3", "n4"], |name, join| {
+        let role = if matches!(name, "n1" | "n3") { "role=db" } else { "role=web" };
+        Agent::start(name, &[args, join, &["--meta", role]].concat())
+    });
     for agent in &agents {
-        agent.until_states("n1:alive n2:alive n3:alive n4:alive");
         until("metadata has arrived", || {
             agent.members().values().all(|member| member["metadata"]["role"].is_string())
         });
     }
-    agents
+    agents.into()
 }
 
 /// Parses the lines of JSON that a command printed.

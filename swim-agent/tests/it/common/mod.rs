@@ -292,10 +292,17 @@ impl Agent {
 
     /// Starts agents with the same flags, and waits until all know each other.
     pub(crate) fn group<const N: usize>(names: [&str; N], args: &[&str]) -> [Self; N] {
+        Self::group_by(names, |name, join| Self::start(name, &[join, args].concat()))
+    }
+
+    /// The same for agents that differ. `start` gets a name, and the flags for joining the first.
+    pub(crate) fn group_by<const N: usize>(
+        names: [&str; N],
+        start: impl Fn(&str, &[&str]) -> Self,
+    ) -> [Self; N] {
         let mut seed: Option<String> = None;
         let agents = names.map(|name| {
-            let join = seed.iter().flat_map(|seed| ["--join", seed]);
-            let agent = Self::start(name, &join.chain(args.iter().copied()).collect::<Vec<_>>());
+            let agent = start(name, &Vec::from_iter(seed.iter().flat_map(|it| ["--join", it])));
             seed.get_or_insert(agent.gossip.to_string());
             agent
         });
