@@ -142,12 +142,11 @@ mod tests {
 
     #[test]
     fn script_saved_on_windows_gets_a_warning() {
-        let path = std::env::temp_dir().join(format!("swim-line-ends-{}", std::process::id()));
+        let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
         let handler = handler(&format!("sh {}", path.display())).unwrap();
         for (text, is_wrong) in [("#!/bin/sh\r\ntrue\r\n", true), ("#!/bin/sh\ntrue\n", false)] {
             std::fs::write(&path, text).unwrap();
             assert_eq!(warning(&handler).is_some_and(|it| it.contains("line ends")), is_wrong);
         }
-        std::fs::remove_file(path).unwrap();
     }
 }

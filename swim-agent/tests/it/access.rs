@@ -6,23 +6,17 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use crate::common::{Agent, Process, assert_fails, eventually, file, run, stderr, swim, until};
+use crate::common::{
+    Agent, Process, assert_fails, eventually, file, run, socket_path, stderr, swim, until,
+};
 use rustix::process::Signal;
 
 /// Writes a token file with this mode and returns its path.
 fn token(name: &str, text: &str, mode: u32) -> String {
     let path = file(name, text);
     fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
-    path
-}
-
-/// Returns an unused path that is short enough for a socket.
-fn socket(name: &str) -> PathBuf {
-    let path = std::env::temp_dir().join(format!("swim-{}-{name}", std::process::id()));
-    let _ = fs::remove_file(&path);
     path
 }
 
@@ -140,8 +134,7 @@ fn on_socket(path: &str, args: &[&str]) -> Process {
 
 #[test]
 fn every_command_works_over_a_unix_socket() {
-    let path = socket("commands");
-    let address = format!("unix:{}", path.display());
+    let (path, address) = socket_path();
     let mut agent = on_socket(&address, &[]);
     assert!(agent.stdout().contains(&format!("\nhttp: {address}\n")), "{}", agent.stdout());
     let mode = fs::metadata(&path).unwrap().permissions().mode() & 0o777;
@@ -167,8 +160,7 @@ fn every_command_works_over_a_unix_socket() {
 
 #[test]
 fn socket_mode_can_allow_a_group() {
-    let path = socket("group");
-    let address = format!("unix:{}", path.display());
+    let (path, address) = socket_path();
     let mut agent = on_socket(&address, &["--http-socket-mode", "0660"]);
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o660);
     agent.signal(Signal::TERM);
@@ -180,8 +172,7 @@ fn socket_mode_can_allow_a_group() {
 
 #[test]
 fn stale_socket_of_a_killed_agent_is_replaced() {
-    let path = socket("stale");
-    let address = format!("unix:{}", path.display());
+    let (path, address) = socket_path();
     let mut agent = on_socket(&address, &[]);
     let other = ["agent", "--bind", "127.0.0.1:0", "--http-addr", &address];
     assert_fails(&run(&other), 1, "another agent uses this socket");
@@ -197,13 +188,11 @@ fn stale_socket_of_a_killed_agent_is_replaced() {
 
 #[test]
 fn other_file_at_socket_path_is_kept() {
-    let path = socket("file");
+    let (path, address) = socket_path();
     fs::write(&path, "precious").unwrap();
-    let address = format!("unix:{}", path.display());
     let agent = ["agent", "--bind", "127.0.0.1:0", "--http-addr"];
     assert_fails(&run(&[&agent[..], &[&address]].concat()), 1, "not a socket");
     assert_eq!(fs::read_to_string(&path).unwrap(), "precious");
-    fs::remove_file(&path).unwrap();
     assert_fails(
         &run(&[&agent[..], &["unix:/nowhere/socket"]].concat()),
         1,
@@ -219,21 +208,18 @@ fn other_file_at_socket_path_is_kept() {
 
 #[test]
 fn closed_connection_without_answer_ends_the_command() {
-    let path = socket("silent");
+    let (path, address) = socket_path();
     let listener = UnixListener::bind(&path).unwrap();
-    let address = format!("unix:{}", path.display());
     let mut asking = Process::start(swim(&["info", "--http-addr", &address]));
     let (stream, _) = listener.accept().unwrap();
     assert!(asking.is_running());
     drop(stream);
     assert_eq!(asking.wait().code(), Some(3), "{}", asking.stderr());
-    fs::remove_file(&path).unwrap();
 }
 
 #[test]
 fn unix_socket_has_the_limits_of_a_port() {
-    let path = socket("bounded");
-    let address = format!("unix:{}", path.display());
+    let (path, address) = socket_path();
     let _agent = on_socket(&address, &[]);
     let many: Vec<_> = (0..200).filter_map(|_| UnixStream::connect(&path).ok()).collect();
     drop(many);
@@ -259,8 +245,8 @@ fn unix_socket_has_the_limits_of_a_port() {
 
 #[test]
 fn agent_stops_reading_when_answers_stay_unread() {
-    let path = socket("unread");
-    let _agent = on_socket(&format!("unix:{}", path.display()), &[]);
+    let (path, address) = socket_path();
+    let _agent = on_socket(&address, &[]);
     let mut stream = UnixStream::connect(&path).unwrap();
     stream.set_write_timeout(Some(Duration::from_secs(2))).unwrap();
     // The agent refuses this request before it has read the body. No read splits 128 bytes.

@@ -4,16 +4,10 @@
 use std::fs;
 use std::path::PathBuf;
 
-use crate::common::{Agent, Process, assert_fails, eventually, file, run, shell_until, until};
+use crate::common::{
+    Agent, Process, assert_fails, eventually, file, run, shell_until, until, unused_path,
+};
 use rustix::process::{Pid, Signal, test_kill_process_group};
-
-/// Returns an unused path for the output of handlers, also as text.
-fn fresh(name: &str) -> (PathBuf, String) {
-    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let _ = fs::remove_file(&path);
-    let text = path.to_str().expect("its path is text").to_owned();
-    (path, text)
-}
 
 fn read(path: &PathBuf) -> String {
     fs::read_to_string(path).unwrap_or_default()
@@ -36,8 +30,8 @@ fn table(word: &str, to: &str) -> String {
 
 #[test]
 fn sighup_reloads_file_handlers_and_keeps_flag_handlers() {
-    let (path, to) = fresh("file-handlers");
-    let (flags, to_flags) = fresh("file-handlers-flags");
+    let (path, to) = unused_path("file-handlers");
+    let (flags, to_flags) = unused_path("file-handlers-flags");
     let config = file("handlers.toml", &table("one", &to));
     let flag = format!("user:e=echo flag >> {to_flags}");
     let agent = Agent::start("a", &["--config", &config, "--event-handler", &flag]);
@@ -66,9 +60,9 @@ fn sighup_reloads_file_handlers_and_keeps_flag_handlers() {
 
 #[test]
 fn removed_handler_finishes_running_and_drops_waiting_events() {
-    let (path, to) = fresh("file-outlive");
-    let (go, to_go) = fresh("file-outlive-go");
-    let (received, to_received) = fresh("file-outlive-received");
+    let (path, to) = unused_path("file-outlive");
+    let (go, to_go) = unused_path("file-outlive-go");
+    let (received, to_received) = unused_path("file-outlive-received");
     // Eight commands run at a time, and the others wait.
     let slow = format!(
         "echo begun >> {to}; {}; echo done >> {to}",
@@ -122,7 +116,7 @@ fn query_of_a_removed_handler_is_declined() {
 
 #[test]
 fn invalid_file_changes_nothing_on_reload() {
-    let (path, to) = fresh("file-bad");
+    let (path, to) = unused_path("file-bad");
     let good = format!("log_level = \"info\"\n{}[metadata]\nrole = \"web\"\n", table("one", &to));
     let config = file("bad-handlers.toml", &good);
     let agent = Agent::start("a", &["--config", &config]);
@@ -150,7 +144,7 @@ fn invalid_file_changes_nothing_on_reload() {
 
 #[test]
 fn file_handler_has_its_own_timeout() {
-    let (path, to) = fresh("file-timeout");
+    let (path, to) = unused_path("file-timeout");
     let text = format!(
         "[[event_handlers]]\ntimeout = \"300ms\"\ncommand = \"echo $$ > {to}; sleep 600 & sleep 600\"\n"
     );
@@ -181,7 +175,7 @@ fn invalid_handler_in_file_prevents_the_start() {
 fn changed_handler_waits_for_its_running_command() {
     // A new timeout keeps the queue. Any other change starts with all keys again.
     for change in ["filter = 'kv:k,query'\ntimeout = '9m'", "filter = 'kv:k2,query'"] {
-        let ((log, to), (go, to_go)) = (fresh("file-order"), fresh("file-order-go"));
+        let ((log, to), (go, to_go)) = (unused_path("file-order"), unused_path("file-order-go"));
         let wait = shell_until(&format!("test -e {to_go}"));
         let command = format!(
             "[ $SWIM_EVENT = kv ] || exec sleep 0.2; echo begin >> {to}; {wait}; echo end >> {to}"
@@ -219,7 +213,7 @@ fn log_has_no_secret_of_a_command() {
 
 #[test]
 fn removed_plain_handler_delays_no_serf_script() {
-    let ((log, to), (go, to_go)) = (fresh("file-serf"), fresh("file-serf-go"));
+    let ((log, to), (go, to_go)) = (unused_path("file-serf"), unused_path("file-serf-go"));
     let write = |filter: &str, command: &str| {
         let text = format!("[[event_handlers]]\nfilter = '{filter}'\ncommand = '{command}'\n");
         file("serf-turn.toml", &text)

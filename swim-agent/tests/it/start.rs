@@ -9,20 +9,13 @@ use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 
 use crate::common::{
-    Agent, Process, TIMEOUT, assert_fails, eventually, make_pipe, run, stderr, swim, until,
+    Agent, Process, TIMEOUT, assert_fails, eventually, make_pipe, run, socket_path, stderr, swim,
+    until, unused_path,
 };
 use rustix::process::Signal;
 
 /// Arguments of the agents in these tests.
 const QUIET: [&str; 5] = ["agent", "--bind", "127.0.0.1:0", "--log-level", "off"];
-
-/// Returns an unused path that is short enough for a socket, and the value of `--http-addr` for it.
-fn socket(name: &str) -> (PathBuf, String) {
-    let path = std::env::temp_dir().join(format!("swim-{}-{name}", std::process::id()));
-    let _ = fs::remove_file(&path);
-    let address = format!("unix:{}", path.display());
-    (path, address)
-}
 
 /// Returns the socket of a DNS server, and its address.
 fn dns_socket() -> (UdpSocket, String) {
@@ -45,7 +38,7 @@ fn know_no_name(socket: &UdpSocket) {
 fn missing_network_resource_is_not_a_usage_error() {
     let (dns, server) = dns_socket();
     std::thread::spawn(move || know_no_name(&dns));
-    let (path, address) = socket("lacks");
+    let (path, address) = socket_path();
     for (args, culprit) in [
         (&["--advertise", "eth73"][..], "\"eth73\""),
         (&["--advertise", "no-host.example", "--dns-server", &server], "no-host.example"),
@@ -86,7 +79,7 @@ fn info_names_the_rule_of_the_address() {
 #[test]
 fn signal_stops_an_agent_during_startup() {
     for signal in [Signal::TERM, Signal::INT] {
-        let (path, address) = socket("starting");
+        let (path, address) = socket_path();
         let (dns, server) = dns_socket();
         let args = ["--http-addr", &address, "--advertise", "dead.example"];
         let server = ["--dns-server", &server];
@@ -104,8 +97,7 @@ fn signal_stops_an_agent_during_startup() {
 /// Makes a named pipe. An agent that reads it as a file waits until [`open_pipe`] is called and its
 /// result dropped.
 fn pipe(name: &str) -> PathBuf {
-    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let _ = fs::remove_file(&path);
+    let (path, _) = unused_path(name);
     make_pipe(&path);
     path
 }
@@ -146,7 +138,7 @@ fn signals_are_handled_before_files_are_read() {
 
 #[test]
 fn second_signal_stops_agent_and_removes_socket() {
-    let (path, address) = socket("second");
+    let (path, address) = socket_path();
     let peer = Agent::start("peer", &[]);
     let mut args = vec!["agent", "--name", "a", "--profile", "local", "--http-addr", &address];
     let seed = peer.gossip.to_string();
@@ -169,8 +161,8 @@ fn second_signal_stops_agent_and_removes_socket() {
 
 #[test]
 fn only_one_agent_takes_over_a_stale_socket() {
-    for round in 0..8 {
-        let (path, address) = socket(&format!("race{round}"));
+    for _ in 0..8 {
+        let (path, address) = socket_path();
         // `kill -9` leaves a socket like this.
         drop(UnixListener::bind(&path).unwrap());
         // A process that another test starts has a copy of it until its `exec`.
@@ -198,7 +190,6 @@ fn only_one_agent_takes_over_a_stale_socket() {
         let output = run(&["info", "--http-addr", &address]);
         assert!(output.status.success(), "{}", stderr(&output));
         drop(agents);
-        let _ = fs::remove_file(&path);
     }
 }
 

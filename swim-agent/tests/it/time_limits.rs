@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::common::{Agent, assert_fails, free_port, run, stdout};
+use crate::common::{Agent, assert_fails, free_port, run, socket_path, stdout};
 
 /// Runs all commands that take a time, and checks that each fails soon with this cause.
 fn assert_all_give_up(address: &str, cause: &str) {
@@ -79,21 +79,19 @@ async fn full_accept_queue_does_not_prolong_the_wait() {
     let _queued = std::net::TcpStream::connect(address).unwrap();
     assert_all_give_up(&address.to_string(), "accepted no connection in time");
 
-    let path = std::env::temp_dir().join(format!("swim-full-{}", std::process::id()));
+    let (path, address) = socket_path();
     let socket = tokio::net::UnixSocket::new_stream().unwrap();
     socket.bind(&path).unwrap();
     let _listener = socket.listen(0).unwrap();
     let _queued = std::os::unix::net::UnixStream::connect(&path).unwrap();
-    assert_all_give_up(&format!("unix:{}", path.display()), "accepted no connection in time");
-    std::fs::remove_file(path).unwrap();
+    assert_all_give_up(&address, "accepted no connection in time");
 }
 
 #[test]
 fn silent_unix_socket_does_not_prolong_the_wait() {
-    let path = std::env::temp_dir().join(format!("swim-silent-{}", std::process::id()));
+    let (path, address) = socket_path();
     let _listener = UnixListener::bind(&path).unwrap();
-    assert_all_give_up(&format!("unix:{}", path.display()), "does not answer");
-    std::fs::remove_file(path).unwrap();
+    assert_all_give_up(&address, "does not answer");
 }
 
 #[test]

@@ -81,7 +81,7 @@ async fn only_serving_passes() {
 #[tokio::test]
 async fn tls_verifies_the_name_of_the_server() {
     let made = rcgen::generate_simple_self_signed(["orders".to_owned()]).unwrap();
-    let file = format!("{}/grpc.pem", env!("CARGO_TARGET_TMPDIR"));
+    let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, made.cert.pem()).unwrap();
     #[allow(deprecated, reason = "only for its lack of post-quantum algorithms")]
     let mut config = ServerConfig::builder_with_provider(crypto::ring::default_provider().into())
@@ -96,7 +96,7 @@ async fn tls_verifies_the_name_of_the_server() {
     config.alpn_protocols = vec![b"h2".to_vec()];
     let mut check = Check::grpc(server(Some(Arc::new(config).into())).await);
     assert!(!result(check.clone()).await.0, "without TLS");
-    (check.grpc_use_tls, check.tls_ca_file) = (true, Some(file.into()));
+    (check.grpc_use_tls, check.tls_ca_file) = (true, Some(file.path().into()));
     assert!(result(check.clone()).await.1.contains("not valid for name"));
     check.tls_server_name = Some("orders".to_owned());
     assert_eq!(result(check.clone()).await, (true, "SERVING".to_owned()));

@@ -183,8 +183,8 @@ mod tests {
 
     #[test]
     fn lock_is_not_renewed_on_another_device() {
-        let path = std::env::temp_dir().join(format!("swim-device-{}", std::process::id()));
-        fs::create_dir_all(&path).unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().to_owned();
         let file = lock_file(&path).unwrap();
         let directory = DirectoryLock::new(&path, file, Box::new(|| Ok(()))).unwrap();
         // A socket is on another device, and needs no mount.

@@ -44,6 +44,21 @@ pub(crate) fn directory(name: &str) -> PathBuf {
     path
 }
 
+/// Returns a path without a file, also as text. No two tests may use the same name.
+pub(crate) fn unused_path(name: &str) -> (PathBuf, String) {
+    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
+    let _ = std::fs::remove_file(&path);
+    let text = path.to_str().expect("its path is text").to_owned();
+    (path, text)
+}
+
+/// Returns an unused path that is short enough for a socket, and the value of `--http-addr` for it.
+pub(crate) fn socket_path() -> (tempfile::TempPath, String) {
+    let path = tempfile::Builder::new().make(|_| Ok(())).expect("a path").into_temp_path();
+    let address = format!("unix:{}", path.display());
+    (path, address)
+}
+
 /// Returns the command under test without environment variables that would change its behaviour.
 pub(crate) fn swim(args: &[&str]) -> Command {
     #[cfg(unix)]
