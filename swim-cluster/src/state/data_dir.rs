@@ -57,7 +57,7 @@ struct Condition {
     /// Start of the access that is under way.
     accessing_since: Option<Instant>,
     is_hang_logged: bool,
-    /// Whether the file has existed since the last loss.
+    /// Whether the file has existed since the last loss or removal.
     is_stored: bool,
     /// The time and the error of the last write, if it has failed.
     failure: Option<(Instant, String)>,
@@ -125,6 +125,16 @@ impl DataDir {
         result
     }
 
+    /// Removes a file. A file that vanishes in any other way counts as lost.
+    ///
+    /// # Errors
+    /// The file cannot be removed.
+    pub fn remove(&self, path: &Path) -> io::Result<()> {
+        // First, because a concurrent check may find the file missing at once.
+        self.change(path, |file| file.is_stored = false);
+        std::fs::remove_file(path)
+    }
+
     /// Returns a receiver that changes when all files must be written again.
     pub fn losses(&self) -> watch::Receiver<()> {
         self.0.losses.subscribe()
@@ -172,7 +182,9 @@ impl DataDir {
         let Some(directory) = self.0.lock.get() else { return Ok(()) };
         self.renew(directory)?;
         let is_missing = |path: &Path| path.try_exists().is_ok_and(|exists| !exists);
-        if self.stored_files().iter().any(|path| is_missing(path)) {
+        // The owner may have removed a file since the list was made.
+        let is_lost = |path: &Path| is_missing(path) && self.change(path, |file| file.is_stored);
+        if self.stored_files().iter().any(|path| is_lost(path)) {
             self.note_loss(directory);
         }
         if let Some(keyring) = self.0.keyring.get()
