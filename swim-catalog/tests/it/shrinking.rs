@@ -26,6 +26,8 @@ struct Hosts {
     starts: u32,
     /// The host whose UDP is blocked from its next start on.
     without_udp: Option<u8>,
+    /// The host whose clock is 15 s ahead from its next start on.
+    ahead: Option<u8>,
 }
 
 /// A member with the service `web`, and one that has the member's name.
@@ -42,6 +44,7 @@ impl Hosts {
             pause,
             starts: 0,
             without_udp: None,
+            ahead: None,
         }
     }
 
@@ -67,8 +70,8 @@ impl Hosts {
         let name = format!("n{number}");
         let folder = self.folder.join(&name);
         let builder = Node::builder().name(&name).data_dir(&folder).join([address(1).to_string()]);
-        let options =
-            Options { boot_epoch: 100 * self.starts, seed: Some(1), ..Options::default() };
+        let boot_epoch = 100 * self.starts + if self.ahead == Some(number) { 15 } else { 0 };
+        let options = Options { boot_epoch, seed: Some(1), ..Options::default() };
         let builder = builder.options(options).tolerate_pause(self.pause);
         let transport = Faulty::new(self.network.bind(address(number)).unwrap(), 1);
         if self.without_udp == Some(number) {
@@ -268,6 +271,36 @@ async fn blocked_udp_shortens_no_answer_after_restarts() {
         };
         let time = until(|| running.iter().filter(is_current).count() == 5).await;
         assert!(time < 15 * SECOND, "{time:?}: {blocked}, {millis}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn clock_ahead_shortens_no_answer_after_restarts() {
+    for (ahead, millis) in [1, 3, 5].into_iter().flat_map(|it| [(it, 0), (it, 300)]) {
+        let test = format!("ahead-{ahead}-{millis}");
+        let (mut hosts, before) = Hosts::cluster::<5>(&test, 20 * SECOND).await;
+        for host in before {
+            host.stop().await;
+        }
+        hosts.ahead = Some(ahead);
+        hosts.starts += 1;
+        let mut running = Vec::new();
+        for number in 1..=5 {
+            running.push(hosts.start_without_services(number).await);
+            sleep(Duration::from_millis(millis)).await;
+        }
+        let is_current = |host: &&Host| {
+            let summary = host.catalog.summary();
+            let is_current = summary.synced && !summary.stale;
+            let (name, count) = (host.node.name(), host.catalog.instances("web").len());
+            assert!(!is_current || count == 5, "{name} has {count}: {test}");
+            is_current
+        };
+        sleep(SECOND / 4).await;
+        for host in &running {
+            host.add_services().await;
+        }
+        until(|| running.iter().filter(is_current).count() == 5).await;
     }
 }
 
