@@ -15,7 +15,7 @@ use crate::internal::lock;
 use crate::keys::error::KeysError;
 use crate::keys::messages::{MemberKeys, Request};
 use crate::keys::{Keys, file};
-use crate::state::data_dir::UserFile;
+use crate::state::data_dir::{DataDir, UserFile};
 
 /// Keys of a running node.
 #[derive(Debug)]
@@ -149,17 +149,20 @@ impl UserFile for Keyholder {
         self.real_file.as_deref()
     }
 
-    fn restore(&self, path: &Path) -> io::Result<()> {
+    fn restore(&self, directory: &DataDir, path: &Path) -> io::Result<()> {
         // During a change, the next check of the directory tries again.
         let Ok(_guard) = self.change_lock.try_lock() else { return Ok(()) };
-        let new = NewFile::write(path, self.seal.keyring().to_text().as_bytes(), Readers::Owner)?;
-        // An editor may have moved the file away for a moment.
-        if path.try_exists()? {
-            return Ok(());
-        }
-        new.rename()?;
-        tracing::warn!("the keyring {path:?} was deleted, and is written again");
-        sync_directory_of(path)
+        directory.write(path, || {
+            let new =
+                NewFile::write(path, self.seal.keyring().to_text().as_bytes(), Readers::Owner)?;
+            // An editor may have moved the file away for a moment.
+            if path.try_exists()? {
+                return Ok(());
+            }
+            new.rename()?;
+            tracing::warn!("the keyring {path:?} was deleted, and is written again");
+            sync_directory_of(path)
+        })
     }
 }
 

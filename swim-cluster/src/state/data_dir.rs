@@ -33,8 +33,8 @@ pub struct DataDir(Arc<Shared>);
 pub(crate) trait UserFile: Debug + Send + Sync {
     /// Returns its path without symbolic links.
     fn real_path(&self) -> Option<&Path>;
-    /// Creates the file at `path`.
-    fn restore(&self, path: &Path) -> io::Result<()>;
+    /// Creates the file at `path` through [`DataDir::write`], unless it is being changed or read.
+    fn restore(&self, directory: &DataDir, path: &Path) -> io::Result<()>;
 }
 
 #[derive(Debug, Default)]
@@ -193,7 +193,7 @@ impl DataDir {
             let path = directory.path().join(relative);
             if is_missing(&path) {
                 // A failure is reported, and the next check tries again.
-                let _ = self.write(&path, || keyring.restore(&path));
+                let _ = keyring.restore(self, &path);
             }
         }
         Ok(())
