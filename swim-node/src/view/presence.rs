@@ -65,6 +65,11 @@ impl Presence {
         }
     }
 
+    /// Returns since when the member has been live, or else since when it has not.
+    pub(super) fn live_since(&self) -> Option<Instant> {
+        self.observed().map(|it| it.live_since)
+    }
+
     /// Notes a change of the record, in which its state changes from `old` to `new`.
     pub(super) fn record_change(
         &mut self,

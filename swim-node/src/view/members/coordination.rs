@@ -90,35 +90,32 @@ impl Members {
     /// Returns the lowest number of members that were live at once, within this time until now.
     fn fewest_live(&self, within: Duration) -> usize {
         let now = self.lease.as_ref().map(Lease::now);
-        // The count at the start of that time, and each later change by its age.
-        let (mut count, mut recent) = (0_isize, Vec::new());
-        let mut note = |age: Duration, change| match age < within {
-            true => recent.push((age, change)),
-            false => count += change,
-        };
-        let start = now.and_then(|now| now.checked_sub(within));
-        let mut unchanged = 0;
+        // A leader's watch asks ten times a second.
+        if now
+            .zip(self.last_turnover)
+            .is_some_and(|(now, at)| now.saturating_duration_since(at) >= within)
+        {
+            return self.live_count();
+        }
+        // Each change of the count, by its age.
+        let mut changes = Vec::new();
         for member in self.views().iter() {
             let live = member.state.is_live();
             let Some((observed, now)) = member.presence.observed().zip(now) else {
-                note(member.live_for(), isize::from(live));
+                changes.extend(live.then(|| (member.live_for(), 1)));
                 continue;
             };
-            // A leader's watch asks ten times a second, and most members take this path.
-            if Some(observed.live_since) <= start {
-                unchanged += isize::from(live);
-                continue;
-            }
             let age = |at| now.saturating_duration_since(at);
-            note(age(observed.live_since), isize::from(live));
+            changes.extend(live.then(|| (age(observed.live_since), 1)));
             for &[start, end] in observed.former() {
-                note(age(start), 1);
-                note(age(end), -1);
+                changes.extend([(age(start), 1), (age(end), -1)]);
             }
         }
-        count += unchanged;
+        let (mut recent, old): (Vec<_>, Vec<_>) =
+            changes.iter().partition(|(age, _)| *age < within);
         // The oldest first, and a return before an end at the same time.
         recent.sort_unstable_by_key(|&change| Reverse(change));
+        let mut count: isize = old.iter().map(|(_, change): &(Duration, isize)| change).sum();
         let mut fewest = count;
         for (_, change) in recent {
             count += change;

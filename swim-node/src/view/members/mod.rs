@@ -70,6 +70,8 @@ pub struct Members {
     awaits_members: bool,
     local: Arc<str>,
     counts: [usize; STATES.len()],
+    /// When a member has last begun or ceased to be live.
+    last_turnover: Option<Instant>,
     /// Whether this node receives nothing from other members.
     is_isolated: bool,
     silence: Option<Silence>,
@@ -102,6 +104,7 @@ impl Members {
             awaits_members: false,
             local: Arc::clone(&local.name),
             counts: [0; STATES.len()],
+            last_turnover: None,
             is_isolated: false,
             silence: None,
             standby_changes: 0,
@@ -336,6 +339,7 @@ impl Members {
     /// Adds a member. No other one may have its index or its name.
     pub(super) fn insert(&mut self, at: MemberIdx, member: MemberView) {
         self.counts[index(member.state)] += 1;
+        self.last_turnover = self.last_turnover.max(member.presence.live_since());
         self.records.insert(at, member);
         debug_assert_eq!(self.counts.iter().sum::<usize>(), self.len());
     }
@@ -354,6 +358,7 @@ impl Members {
         let result = change(member);
         self.standby_changes += u64::from(member.is_standby() != was_standby);
         self.counts[index(member.state)] += 1;
+        self.last_turnover = self.last_turnover.max(member.presence.live_since());
         Some(result)
     }
 
