@@ -13,10 +13,13 @@ use tracing::warn;
 use crate::settings::Settings;
 use crate::settings::tokens::TokenFiles;
 
+/// Gives the tokens, and the warnings.
+type Reading = blocking::Task<(TokenFiles, Vec<String>)>;
+
 pub(super) struct TokenReader {
     requests: Rereading,
     /// The reading under way, and the tokens from before it.
-    reading: Option<(blocking::Task<(TokenFiles, Vec<String>)>, TokenFiles)>,
+    reading: Option<(Reading, TokenFiles)>,
     /// Those of the last reading, which are not repeated.
     warnings: Vec<String>,
 }

@@ -51,18 +51,25 @@ impl TokenFiles {
                 Err(why) => warn(key, why),
             }
         }
-        // A token may move from one file to another, so all files are read before this check.
-        let mut next = read.clone();
-        for (at, (key, _)) in RIGHTS.into_iter().enumerate() {
-            if read.0[at] != self.0[at]
-                && let Some(file) = &read.0[at]
-                && let Some((other, ..)) = read.iter().find(|it| it.0 != key && it.1.overlaps(file))
-            {
-                warn(key, format!("a line is also the token of {other}"));
-                next.0[at].clone_from(&self.0[at]);
+        // A token may move from one file to another, so all files are read before this check. The
+        // former tokens of a refused file can cause a further overlap.
+        while let refused @ [_, ..] = &read.changes_that_overlap(self)[..] {
+            for &(at, other) in refused {
+                warn(RIGHTS[at].0, format!("a line is also the token of {other}"));
+                read.0[at].clone_from(&self.0[at]);
             }
         }
-        (next, warnings)
+        (read, warnings)
+    }
+
+    /// Returns the position of each changed file that shares a token, and the key of the other file.
+    fn changes_that_overlap(&self, former: &Self) -> Vec<(usize, &'static str)> {
+        let overlap = |at: usize| {
+            let file = self.0[at].as_ref().filter(|_| self.0[at] != former.0[at])?;
+            let (other, ..) = self.iter().find(|it| it.0 != RIGHTS[at].0 && it.1.overlaps(file))?;
+            Some((at, other))
+        };
+        (0..RIGHTS.len()).filter_map(overlap).collect()
     }
 }
 
@@ -106,6 +113,12 @@ mod tests {
         for (before, after, expected, warning) in [
             (["a", "b", "c"], ["x", "b", "z"], ["x", "b", "z"], ""),
             (["a", "b", "c"], ["c", "b", "a"], ["c", "b", "a"], ""),
+            (
+                ["a", "b", "c"],
+                ["b", "b", "a"],
+                ["a", "b", "c"],
+                "also the token of http_token_file",
+            ),
             (["a", "", ""], ["a", "", "z"], ["a", "", "z"], ""),
             (["a", "b", "c"], ["x", "b", ""], ["x", "b", "c"], "http_read_token_file: the file is"),
             (["a", "b", "c"], ["x y", "y", "c"], ["a", "y", "c"], "http_token_file: line 1"),
@@ -113,7 +126,8 @@ mod tests {
         ] {
             let (read, warnings) = files(folder.path(), before, after).read_again();
             assert_eq!(read, files(folder.path(), expected, after), "{after:?}");
-            assert_eq!(warnings.len(), usize::from(!warning.is_empty()), "{warnings:?}");
+            let refused = (0..3).filter(|&at| expected[at] != after[at]).count();
+            assert_eq!(warnings.len(), refused, "{warnings:?}");
             assert!(warnings.concat().contains(warning), "{warnings:?}");
         }
     }
