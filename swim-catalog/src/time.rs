@@ -21,6 +21,8 @@ pub(crate) fn serialize<S: Serializer>(time: &Option<Duration>, to: S) -> Result
 pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<Option<Duration>, D::Error> {
-    let time = String::deserialize(from).ok().and_then(|text| duration::parse(&text).ok());
-    time.map(Some).ok_or_else(|| D::Error::custom("expected a time such as \"500ms\" or \"10s\""))
+    let text = String::deserialize(from).unwrap_or_default();
+    let expected = "expected a time such as \"500ms\" or \"10s\"";
+    let error = |_| D::Error::custom(format_args!("{expected}{}", duration::hint(&text)));
+    duration::parse(&text).map(Some).map_err(error)
 }

@@ -23,13 +23,16 @@ pub fn hint(text: &str) -> String {
     let Ok(number) = text[..digits].parse::<u32>() else { return String::new() };
     let hours =
         |each: u64| format!("; the largest unit is h, so write {}h", each * u64::from(number));
-    match text[digits..].trim() {
+    match text[digits..].trim().to_lowercase().as_str() {
         _ if parse_millis(text).is_some() => String::new(),
         "d" | "day" | "days" => hours(24),
         "w" | "week" | "weeks" => hours(7 * 24),
         "" => "; the unit is missing".to_owned(),
+        rest if rest.contains(['d', 'w']) && !rest.contains("second") => {
+            "; the largest unit is h, and a day has 24h".to_owned()
+        }
         rest if rest.starts_with(['.', ',']) => "; take whole numbers, as in 1s500ms".to_owned(),
-        _ => "; the units are ms, s, m and h, without a space".to_owned(),
+        _ => "; the units are ms, s, m and h, in lower case and without a space".to_owned(),
     }
 }
 
@@ -89,6 +92,8 @@ mod tests {
         for (text, hint) in [
             ("7d", "write 168h"),
             ("2 weeks", "write 336h"),
+            ("7D", "write 168h"),
+            ("1d12h", "a day has 24h"),
             ("30", "unit is missing"),
             ("1.5s", "whole numbers, as in 1s500ms"),
             ("5 min", "without a space"),

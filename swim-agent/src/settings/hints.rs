@@ -28,12 +28,17 @@ pub(crate) fn report_unknown(
             Some(local) => format!(" here: did you mean `{local}`? Otherwise {hint}"),
             None => format!(" here, but {hint}"),
         }
-    } else if let Some(instead) = serf::replacement(&key).filter(|_| !is_in_table) {
+    } else if let Some(instead) = serf::replacement(&spelled_as_key(&key)).filter(|_| !is_in_table)
+    {
         format!(", which is a key of Serf: {instead}")
-    } else if let Some(instead) = consul::replacement(&key).filter(|_| !is_in_table) {
+    } else if let Some(instead) =
+        consul::replacement(&spelled_as_key(&key)).filter(|_| !is_in_table)
+    {
         format!(", which is a key of Consul: {instead}")
     } else if table.iter().any(|about| about.is_flag_only && about.key == spelled_as_key(&key)) {
         format!(": only the flag --{} sets it", spelled_as_key(&key).replace('_', "-"))
+    } else if let Some(about) = table.iter().find(|it| is_other_name(&key, it) && !is_in_table) {
+        format!(": did you mean `{}`?", about.key)
     } else if let Some(similar) = most_similar(&key, expected) {
         format!(": did you mean `{similar}`?")
     } else if is_in_table {
@@ -53,6 +58,12 @@ pub(crate) fn misplaced(key: &str, table: &[&About]) -> Option<String> {
     }
     let header = table.iter().find(|about| about.inner_keys.contains(&key))?.header?;
     Some(format!("it is a setting of {header}: write {it} in that table"))
+}
+
+/// Returns whether a key is the flag or the variable of a setting.
+fn is_other_name(key: &str, about: &About) -> bool {
+    let mut names = about.flag.iter().chain(&about.variable);
+    !about.is_flag_only && names.any(|name| spelled_as_key(name) == spelled_as_key(key))
 }
 
 /// Returns the key for the spelling of a flag or a variable, such as `--data-dir` or `SWIM_DATA_DIR`.

@@ -218,7 +218,11 @@ pub(crate) fn time(range: RangeInclusive<&'static str>) -> Kind<std::time::Durat
     let kind = text("TIME", move |text| {
         let time = duration::parse(if text == "0" { "0s" } else { text }).ok();
         let time = time.filter(|time| bounds.contains(time));
-        let hint = || duration::hint(text);
+        // Another spelling would not help a time that is out of range.
+        let days =
+            text.strip_suffix('d').and_then(|days| duration::parse(&format!("{days}h")).ok());
+        let is_outside = days.is_some_and(|days| !bounds.contains(&days.saturating_mul(24)));
+        let hint = || if is_outside { String::new() } else { duration::hint(text) };
         time.ok_or_else(|| format!("expected a time from {min} to {max}, such as 5s{}", hint()))
     });
     let range = Some(format!("{min} to {max}"));

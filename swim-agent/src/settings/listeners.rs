@@ -9,6 +9,7 @@ use swim_cluster::internal::{DEFAULT_PORT, Right};
 
 use crate::settings::report::{Report, Severity};
 use crate::settings::table::Settings;
+use crate::settings::variables::is_placeholder;
 
 /// Maximum number of addresses of one listener. Each takes descriptors.
 const MAX_ADDRESSES: usize = 8;
@@ -137,11 +138,14 @@ fn check_tokens(settings: &Settings, report: &mut Report) {
     }
     let files = settings.token_files();
     for (at, (key, file, _)) in files.iter().enumerate() {
+        if file.tokens.iter().any(|token| is_placeholder(&token_file::text(token))) {
+            let why = "a token looks like a variable, but swim expands none and accepts that text";
+            report.warn(report.place(key), why);
+        }
         if let Some(line) = token_file::wrapped_token(&file.tokens) {
             let why = format!(
-                "tokens {line} and {} look like one that was wrapped, but each is valid by itself: \
-                 join the lines, or create one with `openssl rand -hex 32`",
-                line + 1
+                "token {line} looks like the start of a wrapped one, but each line is valid by \
+                 itself: join the lines, or create a token with `openssl rand -hex 32`"
             );
             report.warn(report.place(key), why);
         }

@@ -82,6 +82,8 @@ pub(crate) struct Problem {
 /// The problems that were found, and where each setting was given.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Report {
+    /// The places of values that look like variables.
+    variables: Vec<Place>,
     errors: Vec<Problem>,
     warnings: Vec<Problem>,
     places: BTreeMap<String, Place>,
@@ -91,11 +93,6 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) fn add(&mut self, severity: Severity, mut place: Place, error: impl Into<String>) {
-        let mut error = error.into();
-        let texts = [place.value.as_deref().unwrap_or_default(), &error];
-        if severity != Severity::Warning && texts.into_iter().any(has_variable) {
-            error += " (swim expands no variables or templates)";
-        }
         // An encryption key may have been pasted in place of any value.
         let is_key = |value: &str| value.split(['"', '\'']).any(secrets::is_key);
         place.value = match place.value {
@@ -109,7 +106,7 @@ impl Report {
         if list.len() < MAX_PROBLEMS
             && !self.broken_lines.contains(&(place.file.clone(), place.line))
         {
-            list.push(Problem { place, error, severity });
+            list.push(Problem { place, error: error.into(), severity });
         }
     }
 
@@ -159,8 +156,26 @@ impl Report {
         self.places.get(key).cloned().unwrap_or_else(|| Place::of_key(key))
     }
 
+    /// Warns of a value that looks like a variable. An error at that place names the cause too.
+    pub(crate) fn warn_of_variable(&mut self, place: Place) {
+        let warning = "this looks like a variable or a template, but swim expands none and takes \
+                       the text as it is";
+        // The value may be a secret with such characters.
+        self.warn(place.clone().without_value(), warning);
+        self.variables.push(place);
+    }
+
     /// Sorts the errors by file and line.
     pub(crate) fn finish(&mut self) {
+        for Problem { place, error, .. } in &mut self.errors {
+            let is_there = |it: &Place| {
+                (&it.file, it.line) == (&place.file, place.line)
+                    && (it.line > 0 || it.key == place.key)
+            };
+            if self.variables.iter().any(is_there) {
+                *error += " (swim expands no variables or templates)";
+            }
+        }
         let is_full = self.is_full();
         self.errors.sort_by_cached_key(|it| (it.place.file.clone(), it.place.line));
         if is_full && let Some(last) = self.errors.last() {
@@ -198,17 +213,6 @@ impl Report {
         };
         problems.into_iter().map(describe).collect()
     }
-}
-
-/// Returns whether a text has `${NAME}`, `$(NAME)`, `$NAME`, `{{ ... }}` or `<%= ... %>`.
-pub(super) fn has_variable(text: &str) -> bool {
-    let is_variable = |rest: &str| match rest.strip_prefix(['{', '(']) {
-        Some(name) => name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_'),
-        None => rest.len() > 1 && rest.bytes().take(2).all(|byte| byte.is_ascii_uppercase()),
-    };
-    text.split('$').skip(1).any(is_variable)
-        || text.contains("{{") && text.contains("}}")
-        || text.contains("<%=")
 }
 
 /// Returns the start of the first line of a text.

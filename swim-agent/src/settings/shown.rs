@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use toml::de::DeValue;
 
-use crate::settings::setting::{Reload, Sources};
+use crate::settings::setting::{About, Reload, Sources};
 use crate::settings::table::TABLE;
 
 /// Settings that hold no secret. Those for files name only their paths.
@@ -60,8 +60,11 @@ fn text(value: &DeValue<'_>) -> String {
 }
 
 /// Takes over the settings that a reload applies.
-pub(crate) fn apply_reload(shown: &mut Shown, mut reloaded: Shown) {
-    for about in TABLE.all().into_iter().filter(|about| about.reload == Reload::Applies) {
+pub(crate) fn apply_reload(shown: &mut Shown, mut reloaded: Shown, needs_restart: &[String]) {
+    let applies = |about: &&About| {
+        about.reload == Reload::Applies && !needs_restart.iter().any(|key| key == about.key)
+    };
+    for about in TABLE.all().into_iter().filter(applies) {
         shown.remove(about.key);
         shown.extend(reloaded.remove_entry(about.key));
     }

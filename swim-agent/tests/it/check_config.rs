@@ -1,7 +1,7 @@
 //! Tests of `swim check-config`.
 #![cfg(unix)]
 
-use crate::common::{Agent, assert_fails, file, private_file, run, stderr, stdout};
+use crate::common::{Agent, assert_fails, file, private_file, run, stderr, stdout, swim};
 use serde_json::{Value, json};
 
 const WRONG: &str = r#"name = ""
@@ -67,6 +67,9 @@ fn common_mistake_gets_its_own_hint() {
         ("failed_retention = '7d'", 2, "write 168h"),
         ("kv_member_limit = '2MB'", 2, "the units are B, KiB"),
         ("bind = '${POD_IP}'", 2, "swim expands no variables"),
+        ("http_token_file = '${FOLDER}/token'", 2, "swim expands no variables"),
+        ("retry-join = ['a']", 2, "a key of"),
+        ("SWIM_HTTP_LISTEN = ':1'", 2, "did you mean `http_addr`?"),
         ("name = '${HOSTNAME}'", 0, "looks like a variable"),
         ("[metadata]\nzone = '{{ zone }}'", 0, "looks like a variable"),
     ] {
@@ -76,6 +79,16 @@ fn common_mistake_gets_its_own_hint() {
     }
     let for_shell = "[[event_handlers]]\ncommand = 'echo ${SWIM_EVENT}'";
     assert_eq!(stderr(&run(&["check-config", &file("mistake.toml", for_shell)])), "");
+}
+
+#[test]
+fn misspelled_variable_gets_a_warning() {
+    let mut command = swim(&["check-config", &file("no-settings.toml", "")]);
+    let said = stderr(&command.env("SWIM_DATADIR", "/x").output().unwrap());
+    assert!(
+        said.contains("SWIM_DATADIR: this variable is ignored: did you mean SWIM_DATA_DIR?"),
+        "{said}"
+    );
 }
 
 #[test]

@@ -85,7 +85,7 @@ fn report_has_each_part_and_no_secret() {
         ("problems", "dead"),
         ("members", r#""name":"b""#),
         ("services", r#""service":"shop""#),
-        ("history", r#""type":"failed""#),
+        ("history", r#""type":"died""#),
         ("metrics", "swim_probes_total"),
         ("events", r#""name":"deploy""#),
     ] {
@@ -97,12 +97,15 @@ fn report_has_each_part_and_no_secret() {
 fn refused_part_is_named_and_no_file_is_replaced() {
     let full = private_file("debug-full-token", "the-token-with-all-rights");
     let read = private_file("debug-read-token", "the-token-that-only-reads");
-    let a = Agent::start("a", &["--http-token-file", &full, "--http-read-token-file", &read]);
+    let key = stdout(&run(&["keygen"]));
+    let pasted = format!("--cluster={}", key.trim());
+    let a =
+        Agent::start("a", &[&pasted, "--http-token-file", &full, "--http-read-token-file", &read]);
     let path = directory("debug-refused").join("report.json");
     let args = ["debug", "--out", path.to_str().unwrap(), "--token-file", &read];
     assert!(a.ok(&args).contains("it lacks the settings: "));
     let text = fs::read_to_string(&path).unwrap();
-    assert!(text.contains("swim_probes_total"), "{text}");
+    assert!(text.contains("swim_probes_total") && !text.contains(key.trim()), "{text}");
 
     assert_fails(&a.run(&args), 1, "report.json");
     assert_eq!(fs::read_to_string(&path).unwrap(), text);

@@ -83,6 +83,7 @@ fn service_stays_listed_when_its_last_member_dies() {
     c.process.kill();
     until_rows(&a, &["web web c 127.0.0.1:80 critical its member is dead"]);
     assert_eq!(a.get("/v1/members/c")["instances"].as_array().unwrap().len(), 1);
+    assert!(a.ok(&["info"]).contains(" 1, with 0 of "));
 }
 
 #[test]

@@ -57,7 +57,7 @@ pub(super) async fn deregister(State(api): State<Api>, Path(id): Path<String>, u
     let old = api.catalog.own_service(&id);
     match api.catalog.deregister(&id).await {
         Ok(()) => drop(editing),
-        Err(CatalogError::Unknown(_)) => warn_of_other_owner(&api, "service", &id, &id),
+        Err(CatalogError::Unknown(_)) => warn_of_other_owner(&api, "service", &id, |it| it == id),
         Err(error) => return Err(error.into()),
     }
     if let Some(old) = old {
@@ -68,9 +68,9 @@ pub(super) async fn deregister(State(api): State<Api>, Path(id): Path<String>, u
 
 /// Logs that a deregistration has done nothing, because another agent has the instance. Clients
 /// repeat the request, so it cannot fail.
-fn warn_of_other_owner(api: &Api, kind: &str, id: &str, instance: &str) {
+fn warn_of_other_owner(api: &Api, kind: &str, id: &str, is_meant: impl Fn(&str) -> bool) {
     let (all, own) = (api.catalog.listings(None), api.catalog.node().name());
-    let owners = all.iter().filter(|it| it.id() == instance && it.member() != own);
+    let owners = all.iter().filter(|it| is_meant(it.id()) && it.member() != own);
     let owners = Vec::from_iter(owners.map(|it| it.member().to_owned()).take(NAMED_OWNERS));
     if !owners.is_empty() {
         tracing::warn!(
@@ -111,7 +111,11 @@ pub(super) async fn deregister_check(
     let owners = Vec::from_iter(api.catalog.each_own_service(None, Right::Full).filter(has_check));
     if let (Some(service), []) = (id.strip_prefix("service:"), &owners[..]) {
         let numbered = service.rsplit_once(':').filter(|(_, number)| number.parse::<u8>().is_ok());
-        warn_of_other_owner(&api, "check", &id, numbered.map_or(service, |(service, _)| service));
+        let is_meant = |id: &str| id == service || numbered.is_some_and(|it| id == it.0);
+        warn_of_other_owner(&api, "check", &id, is_meant);
+    } else if owners.is_empty() {
+        // Other members do not know the IDs of checks.
+        tracing::warn!("nothing was deregistered, because this agent has no check {id:?}");
     }
     for found in owners {
         let editing = api.editing.lock(found.service.id()).await;

@@ -166,6 +166,17 @@ impl Dead {
             Listings::of(&listed, &service).iter().all(is_dead).then_some(listings)
         })
     }
+
+    /// Returns the instances of each service that is not `listed` at all.
+    pub(crate) fn only_here(
+        &self,
+        listed: &SharedList<Listing>,
+    ) -> impl Iterator<Item = Listings> + use<> {
+        let listed = listed.clone();
+        self.listings(None).by_service().filter_map(move |(service, listings)| {
+            Listings::of(&listed, &service).iter().next().is_none().then_some(listings)
+        })
+    }
 }
 
 fn replace_in(list: &mut SharedList<Listing>, old: Option<&Listing>, new: Option<Listing>) {

@@ -60,22 +60,28 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
     lines.into_iter().map(token).collect()
 }
 
-/// Returns the number of a token that looks like the first line of wrapped base64. OpenSSL wraps
-/// after 64 characters, and `base64` after 76.
+/// Returns the number of the first token that looks like the start of a wrapped one. `xxd` wraps
+/// hex after 60 characters, and OpenSSL and `base64` wrap after 64 and 76.
 pub fn wrapped_token(tokens: &[Token]) -> Option<usize> {
+    let is_hex = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let is_base64 = |text: &str| {
-        text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte))
-            && !text.bytes().all(|byte| byte.is_ascii_hexdigit())
+        text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/-_=".contains(&byte))
     };
-    let texts =
-        Vec::from_iter(tokens.iter().map(|token| token.bearer().split_off("Bearer ".len())));
+    let texts = Vec::from_iter(tokens.iter().map(text));
     let is_wrapped = |pair: &[String]| {
-        matches!(pair[0].len(), 64 | 76)
-            && !pair[0].ends_with('=')
-            && pair[1].len() < pair[0].len()
-            && pair.iter().all(|text| is_base64(text))
+        let (first, next) = (&pair[0], &pair[1]);
+        let is_whole_line = match is_hex(first) {
+            true => first.len() == 60 && is_hex(next),
+            false => matches!(first.len(), 64 | 76) && is_base64(first) && !is_hex(next),
+        };
+        is_whole_line && !first.ends_with('=') && next.len() <= first.len() && is_base64(next)
     };
     texts.windows(2).position(is_wrapped).map(|at| at + 1)
+}
+
+/// Returns the secret itself.
+pub fn text(token: &Token) -> String {
+    token.bearer().split_off("Bearer ".len())
 }
 
 #[cfg(test)]
@@ -97,7 +103,7 @@ mod tests {
         let (line, rest, hex) = ("x+/Y".repeat(16), "x+/Y".repeat(5) + "xY==", LONG.repeat(4));
         for (lines, expected) in [
             ([&hex, &line, &rest], Some(2)),
-            ([&rest, &line, &line], None),
+            ([&line, &line, &rest], Some(1)),
             ([&line, &hex, &rest], None),
         ] {
             assert_eq!(wrapped_token(&lines.map(|it| Token::new(it))), expected, "{lines:?}");

@@ -119,10 +119,10 @@ fn watch(info: &InfoBody) -> String {
 /// Describes the catalog in one line.
 #[cfg(feature = "catalog")]
 pub(crate) fn services(summary: swim_catalog::Summary) -> String {
-    let swim_catalog::Summary { services, instances, failing, lost, stale, .. } = summary;
+    let swim_catalog::Summary { services, instances, failing, lost, known, stale, .. } = summary;
     let age = if stale { " (old: the agent is isolated)" } else { "" };
-    // The lists of services have the lost ones too.
-    let services = services + lost;
+    // The lists of services have the lost ones too. Agents before 0.8.0 do not count them.
+    let services = services.max(known);
     let lost = match lost {
         0 => String::new(),
         _ => format!(", and {} without a live member", output::count(lost, "service")),

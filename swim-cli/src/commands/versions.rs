@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
+use swim_admin::routes::info::InfoBody;
+use swim_admin::routes::members::MembersBody;
 use swim_admin::routes::query::{QueryLine, QueryRequest};
 use swim_admin::time::millis;
 use swim_cluster::swim_node::internal::VERSION_QUESTION;
@@ -17,10 +19,10 @@ use crate::commands::query;
 use crate::output;
 use crate::output::failure::Failure;
 
-/// Ask all live members which release they run.
+/// Ask all members which release they run. This needs the token with all rights.
 #[derive(clap::Args)]
 pub struct Args {
-    /// Time for answers, such as 500ms, 5s or 2m.
+    /// Time for answers, such as 500ms, 5s or 2m. If one is missing, all are asked once more.
     #[arg(long, default_value = "5s", value_name = "TIME", value_parser = duration::parse_timeout)]
     timeout: Duration,
     #[command(flatten)]
@@ -34,6 +36,8 @@ struct MemberVersion {
     /// `None` for a member that cannot say, or that has not answered.
     version: Option<String>,
     answered: bool,
+    /// Whether the member is dead or missing, and so was not asked.
+    is_down: bool,
 }
 
 impl MemberVersion {
@@ -41,24 +45,27 @@ impl MemberVersion {
         match &self.version {
             Some(version) => output::shortened(version),
             None if self.answered => "before 0.8.0: it cannot say which".to_owned(),
+            None if self.is_down => "unknown: dead or missing".to_owned(),
             None => "unknown: no answer".to_owned(),
         }
     }
 }
 
-/// Sends the query, and lists the members without a version first.
-pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+type Versions = BTreeMap<String, MemberVersion>;
+
+fn ask(args: &Args, members: &mut Versions) -> Result<(), Failure> {
     let request = QueryRequest {
         name: swim_cluster::Query::PING.to_owned(),
         payload: Some(VERSION_QUESTION.to_owned()),
         timeout_ms: Some(millis(args.timeout)),
         ..QueryRequest::default()
     };
-    let mut members = BTreeMap::<String, MemberVersion>::new();
     query::send(&args.client, &request, |line, _| {
         match line {
             QueryLine::Query { expected, .. } => {
-                members.extend(expected.iter().map(|name| (name.clone(), Default::default())));
+                for name in expected {
+                    members.entry(name.clone()).or_default();
+                }
             }
             QueryLine::Ack { from, .. } => members.entry(from.clone()).or_default().answered = true,
             QueryLine::Answer { from, payload, .. } => {
@@ -69,6 +76,28 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         }
         Ok(())
     })?;
+    Ok(())
+}
+
+/// Returns the dead and the missing members, which may return with any release.
+fn down(client: &Client) -> Result<Vec<String>, Failure> {
+    let listed: MembersBody = client.get("/v1/members", &[])?.parse()?;
+    let info: InfoBody = client.get("/v1/info", &[])?.parse()?;
+    let dead = listed.members.into_iter().filter(|it| it.state == "dead").map(|it| it.name);
+    Ok(dead.chain(info.members_missing.names).collect())
+}
+
+/// Lists the members without a version first.
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let mut members = Versions::new();
+    ask(args, &mut members)?;
+    // A lost answer would make a member look old.
+    if members.values().any(|member| member.version.is_none()) {
+        ask(args, &mut members)?;
+    }
+    for name in down(&args.client)? {
+        members.entry(name).or_insert(MemberVersion { is_down: true, ..Default::default() });
+    }
     let mut members =
         Vec::from_iter(members.into_iter().map(|(name, it)| MemberVersion { name, ..it }));
     members.sort_by_cached_key(|it| (numbers(it.version.as_deref()), it.answered));

@@ -16,6 +16,7 @@ use crate::client::{Client, Format};
 use crate::commands::{info, keygen};
 use crate::output;
 use crate::output::failure::Failure;
+use crate::output::secrets;
 use fields::pick;
 
 /// Most members whose history is fetched, with one request each.
@@ -24,7 +25,8 @@ const MAX_HISTORIES: usize = 32;
 const EVENTS_PAUSE: Duration = Duration::from_millis(500);
 const EVENTS_TIME: Duration = Duration::from_secs(5);
 const LEFT_OUT: &str = "keys, tokens, the values of keys and of metadata, tags, commands, the \
-    requests and the output of checks, the payloads of events, and the log";
+    requests and the output of checks, the payloads of events, the notes of problems, the \
+    error of a reload, and the log";
 
 /// Write one file for a bug report, with the state of the agent and no secrets.
 #[derive(clap::Args)]
@@ -56,6 +58,9 @@ impl Report {
 pub(crate) fn run(Args { out, client }: &Args) -> Result<(), Failure> {
     let seconds = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
     let path = out.clone().unwrap_or_else(|| format!("swim-debug-{seconds}.json").into());
+    if path.as_os_str() == "-" {
+        return Err(Failure::Usage("--out needs the name of a file".to_owned()));
+    }
     let path = home::expand(&path).map_err(Failure::Usage)?;
     let cannot_write = |error| Failure::Failed(format!("cannot write {}: {error}", path.display()));
     keygen::check_is_new(&path).map_err(cannot_write)?;
@@ -65,6 +70,10 @@ pub(crate) fn run(Args { out, client }: &Args) -> Result<(), Failure> {
     parts.insert("missing".to_owned(), missing.clone().into());
     parts.insert("left_out".to_owned(), LEFT_OUT.into());
     let text = output::escaped_json(&format!("{:#}", Value::from(parts))) + "\n";
+    // An encryption key may have been pasted in place of any text.
+    let is_separator = |it: char| matches!(it, '"' | '\\' | ' ');
+    let keys = text.split(is_separator).filter(|it| it.ends_with('=') && secrets::is_key(it));
+    let text = keys.fold(text.clone(), |text, key| text.replace(key, "(not shown)"));
     write_private(&path, text.as_bytes()).map_err(cannot_write)?;
 
     let file = fs::canonicalize(&path).unwrap_or(path).display().to_string();
@@ -100,6 +109,15 @@ fn collect(client: &Client) -> Result<Report, Failure> {
 
     let members = get("/v1/members").map(|it| pick(&it["members"], fields::MEMBER));
     let mut failing = members.as_ref().map(failing_members).unwrap_or_default();
+    // A member may have recovered before somebody runs this command.
+    let accused = info["accusations"].as_array().into_iter().flatten();
+    for name in accused.filter_map(|it| it["name"].as_str()).filter(|name| info["name"] != *name) {
+        let is_listed =
+            |all: &Value| all.as_array().into_iter().flatten().any(|it| it["name"] == name);
+        if members.as_ref().is_ok_and(is_listed) && !failing.iter().any(|it| it == name) {
+            failing.push(name.to_owned());
+        }
+    }
     report.add("members", members);
     let further = failing.split_off(failing.len().min(MAX_HISTORIES)).len();
     if further > 0 {
