@@ -309,13 +309,14 @@ impl Output<MemberProfile> for Outbox<'_> {
         let before = replaced.as_ref().and_then(MemberProfile::member);
         let (mut updated, mut has_new_metadata, mut has_new_term) = (false, false, false);
         if let (Some(before), Some(now)) = (before, profiles[at].member()) {
-            let (old_term, new_term) = (before.term(), now.term());
-            has_new_term = old_term.count != new_term.count;
-            has_new_metadata = match old_term == new_term {
-                true => before.metadata != now.metadata,
-                false => !without_term(before).eq(without_term(now)),
-            };
-            updated = old_term == new_term || has_new_metadata || before.address != now.address;
+            let mut has_equal_term = true;
+            if before.metadata != now.metadata {
+                let (old_term, new_term) = (before.term(), now.term());
+                has_equal_term = old_term == new_term;
+                has_new_term = old_term.count != new_term.count;
+                has_new_metadata = has_equal_term || !without_term(before).eq(without_term(now));
+            }
+            updated = has_equal_term || has_new_metadata || before.address != now.address;
         }
         let from = before.map(|member| &member.address);
         let claimed = self.claimed.take();

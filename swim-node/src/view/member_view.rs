@@ -199,12 +199,14 @@ impl MemberView {
         if has_restarted {
             self.first_incarnation = member.incarnation;
         }
-        let mark = member.standby_mark();
-        let has_ended = self.is_standby() || matches!(mark, StandbyMark::Ended(_));
-        if mark != self.standby_mark && has_ended {
-            self.presence.record_end_of_standby();
+        if self.metadata != member.metadata {
+            let mark = member.standby_mark();
+            let has_ended = self.is_standby() || matches!(mark, StandbyMark::Ended(_));
+            if mark != self.standby_mark && has_ended {
+                self.presence.record_end_of_standby();
+            }
+            self.standby_mark = mark;
         }
-        self.standby_mark = mark;
         self.metadata.clone_from(&member.metadata);
         self.address = member.address;
         self.state = member.state;
