@@ -5,7 +5,9 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use swim_admin::Access;
 use swim_admin::address::HttpAddr;
 use swim_cli::client::token_file;
-use swim_cluster::internal::{DEFAULT_PORT, Right};
+use swim_cluster::internal::DEFAULT_PORT;
+#[cfg(feature = "catalog")]
+use swim_cluster::internal::Right;
 
 use crate::settings::report::{Report, Severity};
 use crate::settings::table::Settings;

@@ -25,7 +25,7 @@ use crate::settings::report::Report;
 use crate::settings::setting::{
     About, Arity, Setting, Sources, list, list_or, optional, settings, table, value,
 };
-use crate::settings::values::{self, Keyring, TokenFile, listener};
+use crate::settings::values::{self, Keyring, TokenFile};
 use crate::settings::{handlers, metadata};
 
 pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(Table::new);
@@ -147,7 +147,7 @@ settings! {
         publish_check_output: bool = value(boolean(), "true");
         /// Addresses on which the agent answers DNS queries for services. The default port is 8600.
         #[cfg(feature = "catalog")]
-        dns_listen: Vec<SocketAddr> = list(listener(8600), "none");
+        dns_listen: Vec<SocketAddr> = list(values::listener(8600), "none");
         /// Domain of these queries, as in web.service.swim.
         #[cfg(feature = "catalog")]
         dns_domain: swim_catalog::dns::Domain = value(text("NAME", values::from_str), "swim");
@@ -158,7 +158,7 @@ settings! {
         /// Addresses of the API for the clients of Consul. The default port is 8500. Needs the token
         /// file if other machines can reach it.
         #[cfg(feature = "catalog")]
-        consul_listen: Vec<SocketAddr> = list(listener(8500), "none");
+        consul_listen: Vec<SocketAddr> = list(values::listener(8500), "none");
         /// Let these clients register and change the services of this agent. Otherwise they can
         /// only read.
         #[cfg(feature = "catalog")]

@@ -12,6 +12,7 @@ use swim_cluster::keys::Keys;
 use swim_cluster::swim_core::Mechanisms;
 use swim_cluster::{Node, Seed, no_host, parse_socket_addr};
 
+#[cfg(feature = "catalog")]
 use crate::settings::kind::{self, Kind};
 
 pub(crate) fn name(name: &str) -> Result<String, String> {
@@ -25,6 +26,7 @@ pub(crate) fn cluster(name: &str) -> Result<String, String> {
 }
 
 /// Returns the kind of an address to listen on: that of one host, or a wildcard.
+#[cfg(feature = "catalog")]
 pub(crate) fn listener(default_port: u16) -> Kind<SocketAddr> {
     kind::text("IP:PORT", move |text| listen_address(text, default_port))
 }
