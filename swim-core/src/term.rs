@@ -19,7 +19,7 @@ pub enum StandbyMark {
     /// The member is in standby.
     On,
     /// A standby has ended so soon that some members may have missed it. The number is below
-    /// [`ENDINGS`](Self::ENDINGS), and tells one such end from the next.
+    /// [`ENDINGS`](Self::ENDINGS), and differs between consecutive ends.
     Ended(u8),
 }
 

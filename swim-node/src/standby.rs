@@ -20,7 +20,7 @@ pub(crate) struct Standby {
     /// When the present standby was set. A member that misses one from the start of this node
     /// counts from the join instead.
     began: Option<Instant>,
-    /// Tells one mark from the next.
+    /// Sequence number of the last mark.
     marks: u8,
     mark_expires: Option<Instant>,
 }
