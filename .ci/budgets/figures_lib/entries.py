@@ -19,6 +19,7 @@ from .page import Passage
 from .sources import Command, Figure, sim
 
 Entries = Iterator[Passage | Budget]
+DETAILS = "docs/internals/measurements.md"
 
 
 def entries() -> Entries:
@@ -93,7 +94,7 @@ def peaks() -> Entries:
     runs = {n: sim(f"one-path --nodes {n}", is_slow=True) for n in (100, 1000)}
     for hosts, nodes in [(2, 100), (2, 1000), (50, 100)]:
         found = [runs[nodes].cell(it, cut_off=hosts) for it in ("median", "slowest")]
-        yield Passage(f"| {hosts} of {nodes:,} |", found)
+        yield Passage(f"| {hosts} of {nodes:,} |", found, DETAILS)
 
 
 def foca() -> Entries:
@@ -166,7 +167,7 @@ def blocked_udp() -> Entries:
     }
     for after, where in [("| everywhere |", "everywhere"), ("| at one member |", "at one")]:
         cells = [run.cell(column, blocked=where) for column in tables for run in runs.values()]
-        yield Passage(after, cells)
+        yield Passage(after, cells, DETAILS)
     for where in ("everywhere, 20 % loss", "between halves", "between halves, 20 % loss"):
         for column, table in tables.items():
             yield Budget(
@@ -187,7 +188,7 @@ def faults() -> Entries:
     table, engine = "Lifeguard's anomalies", "swim-engine"
     run = sim("lifeguard --against swim", is_slow=True)
     deaths, sent = (run.cell(column, contender=engine) for column in ("FP", "bytes"))
-    yield Passage("bare engines report", [deaths, sent])
+    yield Passage("bare engines report", [deaths, sent], DETAILS)
     median, tail = (run.cell(f"first, {it}", contender=engine) for it in ("median", "99 %"))
     yield Budget(table, "seconds until the first report", {"median": median, "p99": tail})
     run = sim("lifeguard --quick")
@@ -208,7 +209,7 @@ def joins() -> Entries:
 
     test = Command("env SWIM_SWEEP=1 cargo test --test it -- --nocapture soon_after_a_deployment")
     ratios = [test.printed(f"{it}: # times") for it in ("idle", "with writes")]
-    yield Passage("with a write each second |", ratios)
+    yield Passage("with a write each second |", ratios, DETAILS)
 
     run = sim("partition --nodes 100 --seeds 10", is_slow=True)
     yield Passage("| median time until all agree again |", [run.cell("median")])
@@ -217,7 +218,7 @@ def joins() -> Entries:
     run = sim("reconnection --nodes 100")
     for row, hosts in [("one of 100", 1), ("all 100", 100)]:
         found = [run.cell(it, cut_off=hosts) for it in ("all alive, median", "sent in a minute")]
-        yield Passage(f"| {row} |", found)
+        yield Passage(f"| {row} |", found, DETAILS)
 
     table = "seconds for joins among 2,000"
     run = sim("convergence --nodes 2000 --seeds 5 --against swim-quic", is_slow=True)
@@ -263,7 +264,8 @@ def keys() -> Entries:
 
     test = "cargo test --release -p swim-cluster --features kv --test it delivery"
     delivery = Command(f"{test} -- --ignored --nocapture", is_slow=True)
-    yield Passage("members in three zones sends", [delivery.printed(r"in three zones \| #")])
+    copies = delivery.printed(r"in three zones \| #")
+    yield Passage("members in three zones sends", [copies], DETAILS)
     for link in ("over 1 Mbit/s", "over 64 kbit/s"):
         time, sent = (
             delivery.printed(rf"{link} \| # s"),
@@ -298,7 +300,7 @@ def heap() -> Entries:
         ("two tags and one pair of metadata |", "ordinary"),
         ("| the smallest |", "one name|a name each|shortest by hand"),
     ]:
-        yield Passage(after, [*multiples(kinds).values()])
+        yield Passage(after, [*multiples(kinds).values()], DETAILS)
     for row, kinds in [
         ("64 tags or pairs of metadata", "short tags|distinct tags|long tags|empty metadata"),
         ("invalid values", "no JSON|a list|too many tags|too much metadata"),

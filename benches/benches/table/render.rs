@@ -14,7 +14,7 @@ pub(crate) fn figures(rows: &[Row]) -> String {
     text
 }
 
-/// Returns the table of `docs/results.md`, for all times that have a peer.
+/// Returns the table of `docs/internals/measurements.md`, for all times that have a peer.
 pub(crate) fn ratios(rows: &[Row], sizes: &[usize]) -> String {
     let mut text = format!(
         "Relative to the fastest peer among {} members, so swim is faster below 1. \
@@ -34,7 +34,7 @@ pub(crate) fn ratios(rows: &[Row], sizes: &[usize]) -> String {
         cells.push(slashed(peers.iter().map(|(name, _)| name[..1].to_owned())));
         text += &line(&cells);
     }
-    text + "\n† Unequal work. \"CPU time\" in docs/results.md explains that, and the columns.\n"
+    text + "\n† Unequal work. docs/internals/measurements.md explains that, and the columns.\n"
 }
 
 fn fastest_peer(row: &Row) -> Option<(&'static str, f64)> {

@@ -1,6 +1,6 @@
 //! Chooses the address of a node: at its start, while it is provisional, and after a loss.
 //!
-//! [`choose`] tries the rules of `docs/tasks/joining.md` in their order. Each rule names
+//! [`choose`] tries the rules of `docs/internals/addresses.md` in their order. Each rule names
 //! candidates, and all share one filter and one rank. The system is known only through [`Host`].
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -1,6 +1,6 @@
 //! Bare cores form a cluster with datagrams alone, on a lossy network and virtual time.
 //!
-//! With `--nocapture`, the test prints the figures of docs/results.md.
+//! With `--nocapture`, the test prints the figures of docs/internals/measurements.md.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

@@ -1,4 +1,5 @@
-//! Prints how keys and requests arrive on faulty networks, for `docs/results.md`. Virtual time.
+//! Prints how keys and requests arrive on faulty networks, for `docs/internals/measurements.md`.
+//! Virtual time.
 //!
 //! ```sh
 //! cargo test --release -p swim-cluster --features kv --test it delivery -- --ignored --nocapture

@@ -1,4 +1,4 @@
-"""When an agent may avoid a host, by the rules of docs/tasks/choice-of-instances.md."""
+"""When an agent may avoid a host, by the rules of docs/internals/services.md."""
 
 from __future__ import annotations
 
