@@ -231,10 +231,10 @@ impl Kv {
         self.watch_members_with_keys(prefix, Duration::ZERO)
     }
 
-    /// Like [`watch_members`](Self::watch_members), but the join or restart of a member waits for its
-    /// first key with this prefix. It waits until the member has been live for `timeout`, at most a
-    /// day, and delays no item of another member. A process that departs meanwhile has no item, but
-    /// the departure of its reported predecessor has one.
+    /// Like [`watch_members`](Self::watch_members), but the join or restart of a member waits for
+    /// its first key with this prefix. It waits until the member has been live for `timeout`, at
+    /// most a day, and delays no item of another member. A process that departs meanwhile has no
+    /// item, but the departure of its reported predecessor has one.
     pub fn watch_members_with_keys(
         &self,
         prefix: impl Into<String>,
@@ -287,7 +287,7 @@ impl Kv {
     pub async fn metrics(&self) -> Result<Vec<Metric>, KvError> {
         let stats = self.stats().await?;
         let refused = |count, labels| {
-            let help = "Own writes, and versions of other members, above a limit.";
+            let help = "Local writes, and keys of other members, that exceeded a limit.";
             Metric::counter("kv_refused", count, help).with_labels(labels)
         };
         Ok(vec![
@@ -308,22 +308,22 @@ impl Kv {
             Metric::gauge(
                 "kv_lag_seconds",
                 stats.lag.as_secs_f64(),
-                "Age of the oldest open fetch.",
+                "Longest time for which this node has been waiting for a member's latest keys.",
             ),
             Metric::size(
                 "kv_members_over_limit",
                 stats.members_over_limit,
-                "Members whose copy is old or missing because of a limit.",
+                "Members whose keys are outdated or missing here because of a size limit.",
             ),
             Metric::counter(
                 "kv_versions_received",
                 stats.versions_received,
-                "Versions of other members that were applied.",
+                "New versions of other members' keys that were applied.",
             ),
             Metric::counter(
                 "kv_frames_refused",
                 stats.frames_refused,
-                "Unreadable frames, and versions without a valid signature.",
+                "Messages about keys that were unreadable, or had no valid signature.",
             ),
             refused(stats.refused_key, &[("limit", "key")]),
             refused(stats.refused_value, &[("limit", "value")]),

@@ -56,9 +56,9 @@ stats! {
     pub broadcasts_dropped: u64,
     /// Requests to relay a ping that were dropped because too many were open.
     pub relays_dropped: u64,
-    /// Digest exchanges started.
+    /// Comparisons of member lists that this node started.
     pub syncs_started: u64,
-    /// Digests of other members that differed from this node's view.
+    /// Comparisons in which another member's list differed from this node's.
     pub syncs_differing: u64,
     /// Attempts to reconnect to failed members and seeds.
     pub healing_attempts: u64,
@@ -92,9 +92,9 @@ stats! {
     pub answers_refused: u64,
     /// Comparisons of recent user events that showed a difference.
     pub notice_syncs_differing: u64,
-    /// Updates that were new to this node and had a known age.
+    /// New updates whose age was known, which is the number of gossip rounds until their arrival.
     pub ages_known: u64,
-    /// Sum of those ages in gossip rounds.
+    /// Sum of the known ages of new updates, in gossip rounds.
     pub ages_sum: u64,
 }
 

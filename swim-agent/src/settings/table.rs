@@ -42,7 +42,7 @@ settings! {
             list(path("FILE.toml"), "none").repeated().flag_only().alias("config-dir");
         /// Name of this member, 1 to 255 bytes. It must be unique in the cluster.
         name: Option<String> =
-            optional(text("NAME", values::name), "that in the data directory, or the host name");
+            optional(text("NAME", values::name), "the stored name, or the host name");
         /// Name of the cluster, 1 to 64 bytes. The agent drops packets of other clusters.
         cluster: String = value(text("NAME", values::cluster), "swim");
         /// Address on which the agent listens for other members, by UDP and TCP: an IP address, an
@@ -90,8 +90,8 @@ settings! {
         /// Keep TCP connections to other members, to report their crash at once.
         crash_evidence: bool = value(boolean(), "true");
         /// Leave the cluster at SIGTERM, and by default at SIGINT. With false, the others take the
-        /// stop for a pause, so a restart within `tolerate_pause` keeps the services of this host in
-        /// their answers.
+        /// stop for a pause, so a restart within `tolerate_pause` keeps the services of this host
+        /// in their answers.
         leave_on_stop: bool = value(boolean(), "true");
         /// Leave the cluster at SIGINT. The systemd unit restarts the agent with that signal, so
         /// with false, a restart is a pause and a shutdown is a leave.
@@ -114,15 +114,15 @@ settings! {
         http_service_token_file: Option<TokenFile> = token_file(TokenFile::read_optional);
         /// File with tokens for dashboards. They allow only reads that show no secret.
         http_read_token_file: Option<TokenFile> = token_file(TokenFile::read_optional);
-        /// Host names by which clients without a token may address both APIs, besides localhost. A
-        /// name never replaces a token.
+        /// Host names by which clients without a token may address the HTTP API and Consul's API,
+        /// besides localhost. A name never replaces a token.
         http_hosts: Vec<String> = list(text("NAME", values::host_name), "none").reloads();
         /// Permissions of the Unix socket of the HTTP API.
         http_socket_mode: SocketMode = value(choice("MODE"), "600");
         /// Let /readyz answer 503 while the agent receives nothing from other members.
         unready_when_isolated: bool = value(boolean(), "false").switch();
-        /// Let /readyz answer 503 while a starting seed has met no member, and another seed is
-        /// silent.
+        /// Let /readyz answer 503 while this agent is a seed that has found no member yet, and
+        /// another seed does not answer.
         wait_for_silent_seeds: bool = value(boolean(), "false").switch();
         /// Level of the log, which goes to standard error.
         log_level: LogLevel = value(choice("LEVEL"), "info").reloads();
@@ -148,35 +148,35 @@ settings! {
         /// Addresses on which the agent answers DNS queries for services. The default port is 8600.
         #[cfg(feature = "catalog")]
         dns_listen: Vec<SocketAddr> = list(values::listener(8600), "none");
-        /// Domain of these queries, as in web.service.swim.
+        /// DNS domain of the services, as in web.service.swim.
         #[cfg(feature = "catalog")]
         dns_domain: swim_catalog::dns::Domain = value(text("NAME", values::from_str), "swim");
         /// Time for which clients may cache a DNS answer, in whole seconds. They use a failed
         /// instance that much longer.
         #[cfg(feature = "catalog")]
         dns_ttl: Duration = value(time("0s"..="24h"), "0s");
-        /// Addresses of the API for the clients of Consul. The default port is 8500. Needs the token
-        /// file if other machines can reach it.
+        /// Addresses of the API for the clients of Consul. The default port is 8500. Needs the
+        /// token file if other machines can reach it.
         #[cfg(feature = "catalog")]
         consul_listen: Vec<SocketAddr> = list(values::listener(8500), "none");
-        /// Let these clients register and change the services of this agent. Otherwise they can
-        /// only read.
+        /// Let clients of Consul's API register and change the services of this agent. Otherwise
+        /// they can only read.
         #[cfg(feature = "catalog")]
         consul_writes: bool = value(boolean(), "false").switch();
         /// Networks whose clients may read Consul's API without a token, such as that of the
         /// containers on this host. They see all members and services of the cluster.
         #[cfg(feature = "catalog")]
         consul_read_networks: Vec<Subnet> = list(text("NET", values::from_str), "none").reloads();
-        /// Networks whose clients may also register there without a token. They can draw the
-        /// traffic of any service, and let checks send requests from this host.
+        /// Networks whose clients may also register services by Consul's API without a token. They
+        /// can attract the traffic of any service, and let checks send requests from this host.
         #[cfg(feature = "catalog")]
         consul_write_networks: Vec<Subnet> = list(text("NET", values::from_str), "none").reloads();
         /// Give clients of DNS and of Consul's API the healthy instances whose member has this
         /// agent's metadata `zone`, while that zone has enough of them.
         #[cfg(feature = "catalog")]
         prefer_zone: bool = value(boolean(), "false").switch();
-        /// Leave out of these answers the hosts that lose many packets, that this agent does not
-        /// reach directly, or that have just failed repeatedly.
+        /// In the answers of DNS and of Consul's API, leave out the hosts that lose many packets,
+        /// that this agent does not reach directly, or that have just failed repeatedly.
         #[cfg(feature = "catalog")]
         avoid_hosts: bool = value(boolean(), "true");
     }
@@ -187,7 +187,8 @@ settings! {
         /// File with the shared keys for encryption.
         keyring_file: Option<Keyring> =
             optional(file(Keyring::read), "none, so packets are plaintext").reloads_file();
-        /// Step of a cluster that turns encryption on. Needs the keyring file.
+        /// Stage of turning encryption on in a running cluster. Agents first accept encrypted
+        /// packets, then send them, and then require them. Needs the keyring file.
         sealing: Sealing = value(choice("MODE"), "require").reloads();
         /// How members communicate. The settings that begin with tls need quic.
         transport: Transport = value(choice("KIND"), "udp");
@@ -199,9 +200,10 @@ settings! {
         tls_key: Option<PathBuf> = optional(file(values::path), "none").reloads();
         /// File with revocation lists (CRL) of the authorities.
         tls_crl: Option<PathBuf> = optional(file(values::path), "none").reloads();
-        /// Step of a cluster that changes from UDP to QUIC.
+        /// Stage of moving a running cluster from UDP to QUIC. Agents first accept QUIC, then send
+        /// it, and then require it.
         tls_mode: TlsMode = value(choice("MODE"), "require").reloads();
-        /// The names in a certificate that are names of members.
+        /// How a member's name must match a name in its certificate.
         tls_names: TlsNames = value(choice("RULE"), "full").reloads();
         /// Names that may join, each a DNS name, *.DOMAIN, a SPIFFE ID or ID/*.
         tls_allowed: Vec<String> = list(any_text("NAME"), "all").reloads();

@@ -43,7 +43,7 @@ enum KvCommand {
     /// Remove keys of this agent.
     #[command(aliases = ["remove", "delete", "del"])]
     Rm {
-        /// A key that does not exist is no error.
+        /// The keys to remove. It is not an error if one does not exist.
         #[arg(required = true, value_name = "KEY", value_parser = key)]
         keys: Vec<String>,
     },

@@ -13,7 +13,8 @@ use crate::output::{self, printable};
 #[command(after_help = "Example: swim maintenance on --reason 'kernel update'\n\
     For a single service, use `swim service maintenance ID on`.")]
 pub struct Args {
-    /// `on` takes them out. Without this, prints whether the host is in maintenance.
+    /// `on` takes the services out of all answers, and `off` puts them back. If omitted, prints
+    /// whether the host is in maintenance.
     #[arg(value_enum)]
     switch: Option<Switch>,
     /// A text that all members show.

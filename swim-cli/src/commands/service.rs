@@ -67,7 +67,7 @@ struct Id {
 struct Report {
     #[command(flatten)]
     service: Id,
-    /// A text for operators. All members show the start of that of a failure.
+    /// A text for operators. If the check fails or warns, all members show the start of this text.
     #[arg(long, value_name = "TEXT")]
     output: Option<String>,
 }
@@ -77,7 +77,7 @@ struct Report {
 #[command(group = ArgGroup::new("tls").multiple(true))]
 #[command(mut_args = with_heading)]
 struct Definition {
-    /// Letters, digits and `-_.:/@`. A name without the last four suits DNS best.
+    /// Letters, digits and `-_.:/@`. For DNS, avoid `.`, `:`, `/` and `@`.
     name: String,
     /// Port of the service. Without one, it has no SRV record.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
@@ -139,10 +139,11 @@ struct Definition {
     /// Status until the first result [default: starting].
     #[arg(long, value_name = "STATUS", requires = "check", value_parser = initial_status)]
     check_initial_status: Option<Status>,
-    /// ID of the only check, by which clients of Consul report to it [default: service:ID].
+    /// ID by which Consul's clients report to the check; needs a single check [default:
+    /// service:ID].
     #[arg(long, value_name = "ID", requires = "check")]
     check_id: Option<String>,
-    /// Name of the checks in the reason of a failure [default: their kind].
+    /// Name under which a failed check is shown [default: its kind, such as http].
     #[arg(long, value_name = "NAME", requires = "check")]
     check_name: Option<String>,
     /// A text about the checks, for operators.
@@ -163,8 +164,8 @@ struct Definition {
     /// Body of the request of the HTTP check.
     #[arg(long, value_name = "TEXT", requires = "check_http")]
     check_body: Option<String>,
-    /// Header of the HTTP check; may be given several times. For secrets, @FILE reads one from each
-    /// line.
+    /// Header of the HTTP check; may be given several times. For secrets, @FILE reads a header from
+    /// each line.
     #[arg(long, value_name = "NAME: VALUE", requires = "check_http")]
     check_header: Vec<String>,
     /// Judge the response after redirects. By default, a redirect passes.

@@ -64,9 +64,10 @@ counters! {
     claims_refused_full,
     /// Updates about members, rejected by the embedding program.
     claims_refused_veto,
-    /// Requests for a full view from rejected members, not answered.
+    /// Requests of rejected members for the whole member list, not answered.
     joins_refused,
-    /// Comparisons of views that were skipped, because the last ones only brought rejected members.
+    /// Comparisons of member lists that were skipped, because earlier ones found only rejected
+    /// members.
     comparisons_withheld,
     /// Plaintext packets, rejected because this node requires encryption.
     refused_plain,
@@ -83,7 +84,7 @@ counters! {
     refused_sealed,
     /// Plaintext packets that were accepted, because this node does not require encryption yet.
     unsealed_received,
-    /// Queries about keys in plaintext packets, dropped.
+    /// Queries of `swim keys` that arrived in plaintext, dropped.
     key_queries_dropped,
     /// Packets that could not be encrypted, not sent.
     seal_errors,
@@ -91,14 +92,15 @@ counters! {
     skipped_messages,
     /// Unknown fields from newer versions, skipped.
     skipped_fields,
-    /// Requests for a full view or for user events by datagram, dropped because the source address
-    /// can be forged. The request of a new member that joins by datagram does not count.
+    /// Requests by datagram for the whole member list or for user events, dropped because the
+    /// source address can be forged. The request of a new member that joins by datagram does not
+    /// count.
     sync_requests_dropped,
-    /// Views and hashes of recent events by datagram from unknown peers, dropped because answers to
-    /// a join come by stream.
+    /// Datagrams from unknown peers with member lists or hashes of recent events, dropped because
+    /// answers to a join come by stream.
     views_dropped,
-    /// Requests that take a walk over all members, dropped because one packet had too many of them,
-    /// or because they came from unknown peers.
+    /// Requests that need a scan of the whole member table, dropped because one packet had too many
+    /// of them, or because they came from unknown peers.
     requests_dropped,
     /// Datagrams from unknown peers, dropped unread by the rate limit for one source or for all of
     /// them.
@@ -135,7 +137,8 @@ counters! {
     shortages,
     /// Failed writes to the data directory.
     state_errors,
-    /// Queries with patterns or about keys, dropped because too many arrived at once.
+    /// Queries with a regular expression or from `swim keys`, dropped because too many arrived at
+    /// once.
     queries_dropped,
     /// Acks and answers to this node's queries, dropped because the program did not read them.
     replies_dropped,

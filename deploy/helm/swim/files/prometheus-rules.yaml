@@ -14,7 +14,7 @@ groups:
         annotations:
           summary: "Agent {{ or $labels.pod $labels.instance }} does not answer Prometheus"
           runbook: >-
-            Run `swim members --name NODE` on another agent. If the member is alive, only its HTTP
+            Run `swim members --name NAME` on another agent. If the member is alive, only its HTTP
             API cannot be reached: check `http_addr`, the firewall and the TLS proxy. If the member
             is dead, check the host, `systemctl status swim` or `kubectl describe pod`, and the end
             of the agent's log. Exit code 1 means that a port, an address, the disk or DNS was not
@@ -31,7 +31,7 @@ groups:
             `swim members --state dead` lists them. Repair or replace the host of a crashed member.
             The new agent can use the same name at once, on any address. If you stopped the agent on
             purpose, use SIGTERM or `swim leave` next time. The member is then `left` and raises no
-            alert. If a member will not return, run `swim force-leave --prune NODE` on one agent.
+            alert. If a member will not return, run `swim force-leave --prune NAME` on one agent.
             Otherwise the alert ends after `failed_retention` (24 hours).
       - alert: SwimIsolated
         expr: >-
@@ -48,7 +48,7 @@ groups:
             others list this agent as dead, its network has failed: check its link, its firewall and
             its route to the others. If no other agent answers, the others have failed, or the
             network between them. The agent recovers by itself when a member is back. If the other
-            members will not return, remove them with `swim force-leave --prune NODE`.
+            members will not return, remove them with `swim force-leave --prune NAME`.
       - alert: SwimClusterSplit
         expr: >-
           max by (job, namespace) (job_instance:swim_members_live:sum)
@@ -216,10 +216,11 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Agent {{ or $labels.pod $labels.instance }} does not listen on an address"
+          summary: "Agent {{ or $labels.pod $labels.instance }} cannot listen on an address"
           runbook: >-
-            `swim info` names the address and the reason. The agent serves it as soon as it exists.
-            Start the container bridge, or correct the address and restart the agent.
+            `swim info` names the address and the reason. The agent listens there as soon as the
+            host has that address. Start the container bridge, or correct the address and restart
+            the agent.
       - alert: SwimReloadFailed
         expr: swim_reload_failed == 1
         for: 5m
@@ -255,7 +256,8 @@ groups:
           summary: "Members do not accept the certificate of {{ or $labels.pod $labels.instance }}"
           runbook: >-
             The certificate has expired, is revoked or is not allowed; `swim info` has the reason.
-            The agent is no member until it has another one. Test new files with `swim tls check`.
+            The agent is not a member until it has a new certificate. Test new files with `swim tls
+            check`.
       - alert: SwimServiceFailing
         expr: swim_own_services_failing > 0
         for: 5m
@@ -271,8 +273,8 @@ groups:
         annotations:
           summary: "A service has no healthy instance"
           runbook: >-
-            `swim services` on any agent lists the instances. Each fails, starts or is in
-            maintenance.
+            `swim services` on any agent lists the instances. Each one is failing its check, still
+            starting, or in maintenance.
       - alert: SwimServiceLost
         expr: >-
           max by (job, namespace) (
@@ -282,7 +284,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "All members of a service are dead"
+          summary: "All members that run a service are dead"
           runbook: >-
             `swim services` on any agent names the service and its members. Start one of them, or
             the service on another host. If it is no longer needed, run `swim force-leave NAME`.
@@ -341,7 +343,7 @@ groups:
             Check which counter grows. `swim_queries_dropped_total`: too many queries arrive at a
             time; `swim_events_sent_total` shows which agent sends the most.
             `swim_replies_dropped_total`: a client of this agent reads the answers to its query too
-            slowly. `swim_declines_dropped_total`: the agent was too busy to decline queries. The
+            slowly. `swim_declines_dropped_total`: an older agent could not decline queries. The
             affected queries end at their timeout.
       - alert: SwimFlooded
         expr: >-
