@@ -106,21 +106,22 @@ def foca() -> Entries:
     yield Passage("foca needs", [crash.cell("all", contender="foca")])
 
     run = sim("held --nodes 64 --seeds 3 --length 160s --against foca-5s", is_slow=True)
-    for after, pause in [("| reports of their death |", 5), ("for 8 s. | the same |", 8)]:
-        yield Passage(after, both(run, "held declared dead", held="the process", pause=pause))
+    for row, pause in [("every 32 s.", 5), ("pause for 8 s.", 8)]:
+        deaths = both(run, "held declared dead", held="the process", pause=pause)
+        yield Passage(f"{row} | reports of their death |", deaths)
     short, long = (both(run, "by healthy members", held="its packets", pause=it) for it in (8, 16))
     yield Passage("about healthy ones |", [short[0], long[0], short[1], long[1]])
 
     run = sim("loss --loss 0.2 --against foca-5s,foca", is_slow=True)
     deaths = both(run, "live declared dead")
     yield Passage("for 10 minutes. | false deaths |", [*deaths, *both(run, "sent")])
-    yield Passage("packet loss; both tolerate 5 s |", deaths, "README.md")
+    yield Passage("packet loss; both tolerate pauses of 5 s |", deaths, "README.md")
     yield Passage("silent host, and has", [run.cell("live declared dead", contender="foca")])
 
     idle = both(sim("steady --nodes 100 --length 900s --against foca-5s"), "sent")
     yield Passage("two datagrams a second, which are", idle[:1])
     yield Passage("and foca sends", idle[1:])
-    yield Passage("swim's does not grow with the cluster |", idle, "README.md")
+    yield Passage("in any cluster size |", idle, "README.md")
 
 
 def leader() -> Entries:
@@ -214,7 +215,7 @@ def joins() -> Entries:
     run = sim("partition --nodes 100 --seeds 10", is_slow=True)
     yield Passage("| median time until all agree again |", [run.cell("median")])
     run = sim("partition --nodes 1000 --seeds 1", is_slow=True)
-    yield Passage("| that time in a single run |", [run.cell("one view")])
+    yield Passage("in a single run |", [run.cell("one view")])
     run = sim("reconnection --nodes 100")
     for row, hosts in [("one of 100", 1), ("all 100", 100)]:
         found = [run.cell(it, cut_off=hosts) for it in ("all alive, median", "sent in a minute")]
@@ -283,7 +284,7 @@ def heap() -> Entries:
 
     each = "protocol, .* members: # bytes each"
     yield Passage(
-        "| each member in the protocol alone |", [run.printed(each, min), run.printed(each)]
+        "| each member, with only `swim-core` |", [run.printed(each, min), run.printed(each)]
     )
     node = run.printed("a node takes # bytes").divided_by(1024)
     yield Passage("| a node with keys and requests |", [node])
