@@ -77,11 +77,11 @@ groups:
             Agents of {{ $labels.job }}{{ with $labels.namespace }}/{{ . }}{{ end }} list different
             numbers of members; the difference is {{ $value }}
           runbook: >-
-            The numbers differ for seconds when members join or leave. After two minutes, the cause
-            is that some agents do not receive packets from others. In the dashboard panel "Live
-            members listed by each agent", find the agents with the lowest and the highest number.
-            Compare their `swim members`. If a link fails in one direction only, members are
-            suspected and refute it (`swim_own_refutations_total`).
+            The numbers differ for seconds when members join or leave. After two minutes, some
+            agents do not receive packets from others, or reject them by `max_members` or `allow`.
+            In the dashboard panel "Live members listed by each agent", find the agents with the
+            lowest and the highest number. Compare their `swim members`. If a link fails in one
+            direction only, members are suspected and refute it (`swim_own_refutations_total`).
       - alert: SwimNotReady
         expr: swim_ready == 0
         for: 2m
