@@ -57,11 +57,12 @@ groups:
             Agent {{ or $labels.pod $labels.instance }} is isolated: it receives nothing from other
             members
           runbook: >-
-            `swim info` on its host says since when. Run `swim members` on another agent. If the
-            others list this agent as dead, its network has failed: check its link, its firewall and
-            its route to the others. If no other agent answers, the others have failed, or the
-            network between them. The agent recovers by itself when a member is back. If the other
-            members will not return, remove them with `swim force-leave --prune NAME`.
+            `swim info` on its host shows when the isolation began. Run `swim members` on another
+            agent. If the others list this agent as dead, its network has failed: check its link,
+            its firewall and its route to the others. If no other agent answers, either the others
+            or the network between them has failed. The agent recovers by itself when a member is
+            back. If the other members will not return, remove them with `swim force-leave --prune
+            NAME`.
 
       - alert: SwimClusterSplit
         expr: >-
@@ -93,11 +94,12 @@ groups:
             Agents of {{ $labels.job }}{{ with $labels.namespace }}/{{ . }}{{ end }} list different
             numbers of members; the difference is {{ $value }}
           runbook: >-
-            The numbers differ for seconds when members join or leave. After two minutes, some
-            agents do not receive packets from others, or reject them by `max_members` or `allow`.
-            In the dashboard panel "Live members listed by each agent", find the agents with the
-            lowest and the highest number. Compare their `swim members`. If a link fails in one
-            direction only, members are suspected and refute it (`swim_own_refutations_total`).
+            The numbers differ for seconds when members join or leave. A difference that lasts two
+            minutes means that some agents receive no packets from others, or reject those members
+            because of `max_members` or `allow`. In the dashboard panel "Live members listed by each
+            agent", find the agents with the lowest and the highest number. Compare their `swim
+            members`. If a link fails in one direction only, members are suspected and refute it
+            (`swim_own_refutations_total`).
 
       - alert: SwimNotReady
         expr: swim_ready == 0
@@ -134,10 +136,10 @@ groups:
             Agent {{ or $labels.pod $labels.instance }} marked itself as degraded: its own network
             loses packets
           runbook: >-
-            Many members do not answer the agent's probes directly. UDP port 7946 is blocked at its
-            host in one or both directions, or its link loses most packets. Check the host's
-            firewall and its network link. Meanwhile the agent has `swim.degraded=1` in its
-            metadata, and its confirmations of suspicions do not count.
+            Many members do not answer the agent's probes directly. UDP port 7946 is blocked at the
+            agent's host in one or both directions, or that host's link loses most packets. Check
+            the host's firewall and its network link. Meanwhile the agent has `swim.degraded=1` in
+            its metadata, and its confirmations of suspicions do not count.
 
       - alert: SwimUnreached
         expr: swim_unreached == 1
@@ -150,7 +152,7 @@ groups:
             The agent can send, but the others list it as dead or not at all. The line `unreached`
             of `swim info` on its host has the reason. Usually a firewall blocks its port for
             incoming UDP and TCP, or it advertises a wrong address. The member table can also be
-            full, or another agent can have its name. It rejoins when the cause is gone.
+            full, or another agent can have the same name. The agent rejoins when the cause is gone.
 
       - alert: SwimFlapping
         expr: increase(swim_own_refutations_total[10m]) > 3
@@ -177,7 +179,7 @@ groups:
             members receive the dropped ones when they next compare member lists, after about 30 s.
             Use `swim monitor` to find what changes so often. Usual causes are mass restarts and
             metadata that is written in a loop. With more than 4,000 members, set the queue size to
-            their number.
+            the number of members.
 
       - alert: SwimDatagramsLost
         expr: sum by (job, namespace, pod, instance, reason) (rate(swim_datagrams_lost_total[5m])) > 0.2
@@ -191,7 +193,7 @@ groups:
             The operating system of the agent's host did not send them. `refused`: a firewall or
             network policy of this host blocks them. `unreachable`: there is no route. `too_large`:
             the interface's MTU is smaller than `protocol.datagram_budget` (1,232 bytes) plus 48
-            bytes of headers, so lower that value.
+            bytes of headers, so lower `protocol.datagram_budget`.
             `buffer_full`: the send buffers are full or the link is saturated.
 
       # Connections to crashed members fail too: up to ten until a member is dead, and two for each
@@ -210,10 +212,10 @@ groups:
         annotations:
           summary: "Most TCP connections of agent {{ or $labels.pod $labels.instance }} fail"
           runbook: >-
-            UDP works, but TCP port 7946 does not. In `swim members --format json`, `paths.stream`
-            has the reason for each member as `why`. Open the port. Without TCP, new agents cannot
-            join, and different member lists stay different for longer. If no member has a reason,
-            remove seeds that no longer exist from `join`.
+            UDP works, but TCP port 7946 does not. In `swim members --format json`, each member's
+            `paths.stream` has the reason in the field `why`. Open the port. Without TCP, new agents
+            cannot join, and differences between member lists last longer. If no member has a
+            reason, remove seeds that no longer exist from `join`.
 
       - alert: SwimNameConflict
         expr: increase(swim_conflicts_total[5m]) > 0
@@ -249,8 +251,8 @@ groups:
           summary: "Agent {{ or $labels.pod $labels.instance }} cannot listen on an address"
           runbook: >-
             `swim info` names the address and the reason. The agent listens there as soon as the
-            host has that address. Start the container bridge, or correct the address and restart
-            the agent.
+            host has that address. If the address belongs to a container bridge, start that bridge.
+            Otherwise correct the address and restart the agent.
 
       - alert: SwimReloadFailed
         expr: swim_reload_failed == 1
@@ -259,8 +261,9 @@ groups:
         annotations:
           summary: "The last reload of agent {{ or $labels.pod $labels.instance }} has failed"
           runbook: >-
-            The agent runs with old settings. Replaced tokens may still be valid, and the next start
-            may fail. The log and `swim info` have the reason. Correct it, and reload again.
+            The agent runs with old settings. Tokens that you meant to replace may still be valid,
+            and the next start may fail. The log and `swim info` have the reason. Correct it, and
+            reload again.
 
       - alert: SwimShortage
         expr: increase(swim_shortages_total[10m]) > 0 or swim_checks_not_run > 0
@@ -268,8 +271,9 @@ groups:
         annotations:
           summary: "Agent {{ or $labels.pod $labels.instance }} lacks descriptors or threads"
           runbook: >-
-            The agent goes on with what it has, but handlers, checks and joins wait. Its log and
-            `swim info` say what is short. Raise that limit, such as `LimitNOFILE` or `TasksMax`.
+            The agent keeps running, but handlers, checks and joins wait. Its log and `swim info`
+            say which resource has run out. Raise the limit of that resource, such as `LimitNOFILE`
+            or `TasksMax`.
 
       - alert: SwimCertificateExpires
         expr: swim_certificate_expires_soon == 1
@@ -278,9 +282,9 @@ groups:
         annotations:
           summary: "The certificate of {{ or $labels.pod $labels.instance }} is due for renewal"
           runbook: >-
-            The certificate or one of its authorities is in the last third of its validity, and
-            ends within 14 days. `swim info` names it. Renew it, or repair the program that should
-            have. The agent reads new files by itself.
+            The certificate or one of its authorities is in the last third of its validity, and ends
+            within 14 days. `swim info` names it. Renew it, or repair the program that should have
+            renewed it. The agent reads new files by itself.
 
       - alert: SwimCertificateRejected
         expr: swim_certificate_rejected == 1
@@ -325,8 +329,9 @@ groups:
         annotations:
           summary: "All members that run a service are dead"
           runbook: >-
-            `swim services` on any agent names the service and its members. Start one of them, or
-            the service on another host. If it is no longer needed, run `swim force-leave NAME`.
+            `swim services` on any agent names the service and its members. Start one of those
+            members, or start the service on another host. If the service is no longer needed, run
+            `swim force-leave NAME` for each of those members.
 
       - alert: SwimKeysStale
         # The agent has waited for ten seconds already. Copies above a limit have their own alert.
@@ -336,7 +341,8 @@ groups:
           summary: "Agent {{ or $labels.pod $labels.instance }} has old keys and services"
           runbook: >-
             `swim info` names the members whose latest keys do not arrive. Open the cluster's TCP
-            port between them and this host. Behind a proxy, upgrade both agents to 0.5.0.
+            port between them and this host. If a proxy is between two agents, both need release
+            0.5.0 or later.
 
       - alert: SwimKeysOverLimit
         expr: swim_kv_members_over_limit > 0
@@ -345,8 +351,9 @@ groups:
         annotations:
           summary: "Agent {{ or $labels.pod $labels.instance }} lacks the keys of some members"
           runbook: >-
-            Their keys and values exceed kv_member_limit or kv_total_limit; the agent's log names
-            them. Remove keys there, or raise the limits on all agents.
+            The keys and values of those members exceed kv_member_limit or kv_total_limit. The
+            agent's log names the members. Remove keys on those members, or raise the limits on all
+            agents.
 
       - alert: SwimNoticesMissed
         expr: increase(swim_events_missed_total[10m]) > 0 or increase(swim_notices_missed_total[10m]) > 0
@@ -357,9 +364,9 @@ groups:
             or queries
           runbook: >-
             Other agents dropped them from full queues before this agent could request them.
-            `swim_events_dropped_total` shows where. `swim_events_sent_total` shows which agent
-            sends the most. Send fewer events at a time. If only one agent misses events, check its
-            network.
+            `swim_events_dropped_total` shows which agents dropped them. `swim_events_sent_total`
+            shows which agent sends the most. Send fewer events at a time. If only one agent misses
+            events, check its network.
 
       - alert: SwimHandlerDrops
         expr: increase(swim_handler_events_dropped_total[10m]) > 0
@@ -406,9 +413,9 @@ groups:
             One host sends too many datagrams or opens too many connections. The cluster still
             works, but the agent uses more CPU time. Find the sender on the agent's host with
             `tcpdump -ni any port 7946` and `ss -tn sport = :7946`. Block it with a packet filter.
-            If it is a large site behind NAT, give its members addresses of their own, or raise the
-            rate limit `unknown_peer_datagrams`. If `swim_member_datagrams_dropped_total` grows, a
-            member sends too much: restart it.
+            If the sender is a large site behind NAT, give its members addresses of their own, or
+            raise the rate limit `unknown_peer_datagrams`. If `swim_member_datagrams_dropped_total`
+            grows, a member sends too much: restart it.
 
       - alert: SwimMembersMissing
         expr: swim_members_missing > 0
@@ -421,7 +428,7 @@ groups:
           runbook: >-
             `swim info` names them in the line `members missing`. Check whether their hosts are
             down, their agents do not start, or they returned under another name. If a member will
-            not return, run `swim force-leave NAME` on one such agent.
+            not return, run `swim force-leave NAME` on any agent that lists it as missing.
 
       - alert: SwimForeignPackets
         expr: >-
@@ -452,8 +459,9 @@ groups:
           runbook: >-
             The agent drops these packets. Check which counter grows. `swim_refused_key_total`: a
             sender encrypts with a key that this agent does not have. The log has the key ID and the
-            sender's address. Compare `swim keys list` on both. Copy the keyring file of a member to
-            the agent whose keys are outdated, and run `swim reload`. `swim_refused_plain_total`: a
-            sender does not encrypt, but this agent requires it. `swim_refused_sealed_total`: this
-            agent has no keyring. `swim_refused_forged_total`: another `cluster` name with the same
-            key, damaged packets, or an attack.
+            sender's address. Compare `swim keys list` on the sender and on this agent. Copy the
+            keyring file of a member to the agent whose keys are outdated, and run `swim reload`.
+            `swim_refused_plain_total`: a sender does not encrypt, but this agent requires it.
+            `swim_refused_sealed_total`: this agent has no keyring. `swim_refused_forged_total`: a
+            sender has the same key but another `cluster` name, packets are damaged, or somebody
+            forges them.

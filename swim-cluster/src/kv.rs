@@ -294,7 +294,7 @@ impl Kv {
             Metric::size("kv_members", stats.members, "Members whose keys the agent holds."),
             Metric::size("kv_keys", stats.keys, "Keys of all members."),
             Metric::size("kv_bytes", stats.bytes, "Bytes of the keys and values of all members."),
-            Metric::size("kv_own_bytes", stats.own_bytes, "Bytes of the own keys and values."),
+            Metric::size("kv_own_bytes", stats.own_bytes, "Bytes of this node's keys and values."),
             Metric::size(
                 "kv_members_behind",
                 stats.members_behind,

@@ -24,7 +24,7 @@ stats! {
     pub messages_sent: u64,
     /// Messages received.
     pub messages_received: u64,
-    /// Probes of members, without repeated pings.
+    /// Probes of members. Repeated pings within a probe do not count.
     pub probes: u64,
     /// Probes that neither the member nor a relay answered.
     pub probes_failed: u64,
@@ -87,12 +87,13 @@ stats! {
     /// User events and queries that this node stopped gossiping early, because its archive was
     /// full. Other members may still gossip them.
     pub notices_dropped: u64,
-    /// Answers to queries that were rejected: the query is not open, a member is unknown or not
-    /// live, or the quota for relayed answers is used up.
+    /// Rejected answers to queries: the query is not open, the answer's sender or receiver is
+    /// unknown or not live, or the quota for relayed answers is used up.
     pub answers_refused: u64,
     /// Comparisons of recent user events that showed a difference.
     pub notice_syncs_differing: u64,
-    /// New updates whose age was known, which is the number of gossip rounds until their arrival.
+    /// New updates whose age was known. The age is the number of gossip rounds that an update took
+    /// to arrive.
     pub ages_known: u64,
     /// Sum of the known ages of new updates, in gossip rounds.
     pub ages_sum: u64,

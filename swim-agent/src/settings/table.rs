@@ -47,8 +47,8 @@ settings! {
         cluster: String = value(text("NAME", values::cluster), "swim");
         /// Address on which the agent listens for other members, by UDP and TCP: an IP address, an
         /// interface such as eth0, or a network such as 10.8.0.0/24, each with or without :PORT.
-        /// The default port is 7946, and port 0 takes a free one. Set it on a host with several
-        /// networks.
+        /// The default port is 7946, and port 0 takes a free one. Set `bind` if the host has
+        /// several networks.
         bind: Option<Bind> = optional(
             text("IP|IFACE|NET", Bind::parse),
             "127.0.0.1, or the address that reaches the seeds"
@@ -72,7 +72,8 @@ settings! {
         /// Network interface for multicast DNS.
         discover_interface: Option<String> =
             optional(any_text("IFACE"), "that of the advertised address");
-        /// Metadata of this member, which all members see. The flag adds to the table of the file.
+        /// Metadata of this member, which all members see. Pairs from the flag are added to those
+        /// in the configuration file.
         metadata: BTreeMap<String, String> =
             table("[metadata]", metadata::read).flag("meta", "K=V", Arity::List).reloads();
         /// Directory for the state that survives a restart. The agent creates it.
@@ -83,8 +84,8 @@ settings! {
         profile: Profile = value(choice("PROFILE"), "lan");
         /// Changes to single values of the profile.
         protocol: ByProfile = protocol::setting(&TUNABLES);
-        /// A member that is silent for a shorter time is not reported dead. Use the same value on
-        /// all agents.
+        /// A member that is silent for less than this time is not reported dead. Use the same value
+        /// on all agents.
         tolerate_pause: Option<Duration> =
             optional(time("0s"..="24h"), "five probe intervals, 5s with the profile lan");
         /// Keep TCP connections to other members, to report their crash at once.
@@ -93,11 +94,12 @@ settings! {
         /// stop for a pause, so a restart within `tolerate_pause` keeps the services of this host
         /// in their answers.
         leave_on_stop: bool = value(boolean(), "true");
-        /// Leave the cluster at SIGINT. The systemd unit restarts the agent with that signal, so
-        /// with false, a restart is a pause and a shutdown is a leave.
+        /// Leave the cluster at SIGINT. The systemd unit restarts the agent with that signal. With
+        /// false, other members therefore see a restart as a pause, and still see a shutdown as a
+        /// leave.
         leave_on_interrupt: Option<bool> = optional(boolean(), "that of leave_on_stop");
-        /// How long a dead or missing member stays listed. With 0s, it is listed for some
-        /// minutes.
+        /// How long a dead or missing member stays listed. Even with 0s, it stays listed for
+        /// `protocol.tombstone_retention`.
         failed_retention: Duration = value(time("0s"..="720h"), "24h");
     }
     "HTTP API and log" {
@@ -107,7 +109,7 @@ settings! {
         http_addr: Vec<HttpAddr> =
             list_or(text("ADDR", values::from_str), "127.0.0.1:7373").variable("SWIM_HTTP_LISTEN");
         /// File with the tokens that allow all requests to the HTTP API and to Consul's API.
-        /// Required if other machines can reach one of them.
+        /// Required if other machines can reach either API.
         http_token_file: Option<TokenFile> = token_file(TokenFile::read);
         /// File with tokens for applications. They allow reads, reports to TTL checks, and changes
         /// to services that are not in the configuration.
@@ -115,7 +117,8 @@ settings! {
         /// File with tokens for dashboards. They allow only reads that show no secret.
         http_read_token_file: Option<TokenFile> = token_file(TokenFile::read_optional);
         /// Host names by which clients without a token may address the HTTP API and Consul's API,
-        /// besides localhost. A name never replaces a token.
+        /// besides localhost. A name grants no rights: a client that needs a token must still send
+        /// one.
         http_hosts: Vec<String> = list(text("NAME", values::host_name), "none").reloads();
         /// Permissions of the Unix socket of the HTTP API.
         http_socket_mode: SocketMode = value(choice("MODE"), "600");
@@ -130,19 +133,21 @@ settings! {
         log_format: LogFormat = value(choice("FORMAT"), "text");
     }
     "Event handlers and services" {
-        /// Commands that run on events, as docs/events.md describes. A table has the keys filter,
-        /// command and timeout. The flag adds to the tables of the file.
+        /// Commands that run on events, as docs/events.md describes. In the file, each handler has
+        /// the keys filter, command and timeout. Handlers from the flag are added to those in the
+        /// file.
         event_handlers: Vec<handlers::Configured> = table("[[event_handlers]]", handlers::read)
             .flag("event-handler", "[FILTER=]COMMAND", Arity::Repeated)
             .reloads();
-        /// Time after which the command of a handler is killed, unless its table has a timeout.
+        /// Time after which the command of a handler is killed, unless the handler has its own
+        /// timeout in the file.
         event_handler_timeout: Duration = value(handlers::timeout(), "30s").flag_only();
         /// The services on this host, with their health checks.
         #[cfg(feature = "catalog")]
         services: Vec<swim_catalog::Service> =
             table("[[services]]", crate::settings::services::read).reloads();
-        /// Show all members the start of the output of a check that does not pass. With false, only
-        /// this agent has it, in its log and for clients with all rights.
+        /// Show all members the start of the output of a check that does not pass. With false, the
+        /// output appears only in this agent's log, and in its answers to clients with all rights.
         #[cfg(feature = "catalog")]
         publish_check_output: bool = value(boolean(), "true");
         /// Addresses on which the agent answers DNS queries for services. The default port is 8600.
@@ -155,8 +160,8 @@ settings! {
         /// instance that much longer.
         #[cfg(feature = "catalog")]
         dns_ttl: Duration = value(time("0s"..="24h"), "0s");
-        /// Addresses of the API for the clients of Consul. The default port is 8500. Needs the
-        /// token file if other machines can reach it.
+        /// Addresses of the API for the clients of Consul. The default port is 8500. Needs
+        /// `http_token_file` if other machines can reach this API.
         #[cfg(feature = "catalog")]
         consul_listen: Vec<SocketAddr> = list(values::listener(8500), "none");
         /// Let clients of Consul's API register and change the services of this agent. Otherwise
@@ -171,8 +176,8 @@ settings! {
         /// can attract the traffic of any service, and let checks send requests from this host.
         #[cfg(feature = "catalog")]
         consul_write_networks: Vec<Subnet> = list(text("NET", values::from_str), "none").reloads();
-        /// Give clients of DNS and of Consul's API the healthy instances whose member has this
-        /// agent's metadata `zone`, while that zone has enough of them.
+        /// Give clients of DNS and of Consul's API only the healthy instances in this agent's zone,
+        /// while that zone has enough of them. A member's zone is its metadata `zone`.
         #[cfg(feature = "catalog")]
         prefer_zone: bool = value(boolean(), "false").switch();
         /// In the answers of DNS and of Consul's API, leave out the hosts that lose many packets,
@@ -212,7 +217,7 @@ settings! {
     }
     "Limits" {
         /// Size of the member table, dead members included. In a full table, a new member replaces
-        /// one that died or left. If all are alive, it is rejected.
+        /// one that died or left. If all members are alive, the new one is rejected.
         // Each member takes about 600 bytes, so the maximum takes 10 GB.
         max_members: usize = value(count(1..=1 << 24), "65536");
         /// Size of one member's keys and values, which include its services.
@@ -252,16 +257,16 @@ pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
         gossip_interval = millis() => gossip_interval;
         /// Most updates in one message, 1 to 255.
         max_piggyback = number() => gossip.base.max_piggyback;
-        /// Each of `n` members sends a queued update up to this many times `ceil(log10(n + 1))`;
-        /// 1 to 1,000.
+        /// Factor for retransmissions, 1 to 1,000. Each of `n` members sends a queued update at
+        /// most `retransmit_mult * ceil(log10(n + 1))` times.
         retransmit_mult = number() => gossip.retransmit_mult;
         /// Most updates that wait to be gossiped, 1 to 65,534.
         broadcast_queue_size = number() => gossip.broadcast_queue_size;
         /// Time between two comparisons of the member list with that of a random member. They
         /// repair lost updates; 0 turns them off.
         anti_entropy_interval = millis() => gossip.anti_entropy_interval;
-        /// Time between two attempts to reconnect to failed members. The delay for one member
-        /// doubles, up to 12 intervals.
+        /// Time between two attempts to reconnect to failed members. The delay between attempts at
+        /// the same member doubles each time, up to 12 intervals.
         reconnect_interval or healing_interval = millis() => healing_interval;
         /// Time until a member that died or left is removed from the member table. Until then, its
         /// entry stops old updates from bringing it back.

@@ -13,7 +13,7 @@ const ROUTE: &str = "/v1/force-leave";
 /// Mark failed or missing members as left. A member that is still running rejoins.
 #[derive(clap::Args)]
 pub struct Args {
-    /// Names of the members. A name that the agent refuses does not stop the others.
+    /// Names of the members. If the agent refuses one name, the command still handles the others.
     #[arg(value_name = "NAME", required = true, value_parser = address::member_name)]
     names: Vec<String>,
     /// Also remove the members from the member lists.

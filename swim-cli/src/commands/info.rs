@@ -23,8 +23,8 @@ const REFUTED: &str = "convergence.false_positive_rate";
 /// Show the problems of the cluster and the state of the agent, or the state of one member.
 #[derive(clap::Args)]
 pub struct Args {
-    /// Name of a member: shows its state, the paths to it, its services, and the history of
-    /// all these.
+    /// Name of a member: shows its state, the network paths to it and its services, each with its
+    /// history.
     #[arg(value_name = "NAME", value_parser = address::member_name)]
     name: Option<String>,
     /// Add a description to each value, and show the counters on a terminal too.

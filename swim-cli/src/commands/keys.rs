@@ -33,11 +33,11 @@ enum KeysCommand {
         #[arg(long, value_name = "FILE", value_parser = KeyFile::from_str)]
         key_file: KeyFile,
     },
-    /// Make all members encrypt with an installed key. Rejected while a member has not confirmed
-    /// that it has the key.
+    /// Make all members encrypt with an installed key. The command is refused until every member
+    /// has confirmed that it has the key.
     Use(KeyArgs),
-    /// Remove a key from all members. Rejected while a member has not confirmed that it encrypts
-    /// with another key.
+    /// Remove a key from all members. The command is refused until every member has confirmed that
+    /// it encrypts with another key.
     #[command(aliases = ["delete", "del"])]
     Rm(KeyArgs),
     /// The same as `rm`.

@@ -180,7 +180,7 @@ Columns, as this agent sees the members:
   AGE          time since the agent last changed its record of the member
   SEEN         time since the agent last received data from the member. In a large cluster, it is
                often long: compare it with the probe interval times the number of members. An
-               isolated agent shows since when it receives nothing
+               isolated agent shows `unreachable since TIME` instead
   RTT          smoothed round trip of direct probes
   STREAM       result of the last stream from the agent to the member: ok or failing. If SEEN is
                short and STREAM is failing, a firewall allows UDP and blocks TCP

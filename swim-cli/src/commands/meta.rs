@@ -24,7 +24,7 @@ pub struct Args {
 
 #[derive(Subcommand)]
 enum MetaCommand {
-    /// List the pairs. `swim members` shows those of all members.
+    /// List the agent's metadata. `swim members` shows that of all members.
     #[command(alias = "ls")]
     List,
     /// Add pairs or replace their values.

@@ -8,7 +8,7 @@ use crate::commands::event_line::to_text;
 use crate::output;
 use crate::output::failure::{self, Failure};
 
-/// Print the events of members, users and services as they arrive, until Ctrl-C.
+/// Print member events, user events and service events as they arrive, until Ctrl-C.
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -16,7 +16,7 @@ pub struct Args {
     /// Number of past events to print first, 0 to 512.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(0..=EventStream::KEPT as i64))]
     backlog: u16,
-    /// Include the events of services in JSON. The text always has them.
+    /// Include service events in the JSON output. The text output always has them.
     #[arg(long)]
     services: bool,
 }

@@ -38,11 +38,12 @@ enum ServiceCommand {
     /// List the instances on all members, as `swim services` does.
     #[command(alias = "ls")]
     List(services::Selection),
-    /// Take a service out of all answers, or put it back. `swim maintenance` does that for all.
+    /// Take a service out of all answers, or put it back. `swim maintenance` does that for the
+    /// whole host.
     Maintenance {
         #[command(flatten)]
         service: Id,
-        /// `on` takes it out.
+        /// `on` takes the service out of all answers, and `off` puts it back.
         #[arg(value_enum)]
         switch: Switch,
         /// A text that all members show.
@@ -155,7 +156,7 @@ struct Definition {
     /// Accept any certificate in a check with TLS.
     #[arg(long, requires = "tls")]
     check_tls_skip_verify: bool,
-    /// Trust the certificates of this PEM file on the agent's host, and not the system's.
+    /// Trust only the certificates in this PEM file. The file is on the agent's host.
     #[arg(long, value_name = "FILE", requires = "tls")]
     check_tls_ca_file: Option<PathBuf>,
     /// Method of the HTTP check [default: GET].
@@ -164,11 +165,11 @@ struct Definition {
     /// Body of the request of the HTTP check.
     #[arg(long, value_name = "TEXT", requires = "check_http")]
     check_body: Option<String>,
-    /// Header of the HTTP check; may be given several times. For secrets, @FILE reads a header from
-    /// each line.
+    /// Header of the HTTP check; may be given several times. For secrets, write @FILE: each line of
+    /// that file is a header.
     #[arg(long, value_name = "NAME: VALUE", requires = "check_http")]
     check_header: Vec<String>,
-    /// Judge the response after redirects. By default, a redirect passes.
+    /// Follow redirects, and check the last response. By default, a redirect passes the check.
     #[arg(long, requires = "check_http")]
     check_follow_redirects: bool,
     /// Let a status from 300 to 399 fail the HTTP check.

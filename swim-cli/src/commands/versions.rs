@@ -22,7 +22,8 @@ use crate::output::failure::Failure;
 /// Ask all members which release they run. This needs the token with all rights.
 #[derive(clap::Args)]
 pub struct Args {
-    /// Time for answers, such as 500ms, 5s or 2m. If a member does not answer, all are asked twice.
+    /// Time for answers, such as 500ms, 5s or 2m. If a member reports no version, all are asked
+    /// again.
     #[arg(long, default_value = "5s", value_name = "TIME", value_parser = duration::parse_timeout)]
     timeout: Duration,
     #[command(flatten)]

@@ -64,10 +64,11 @@ counters! {
     claims_refused_full,
     /// Updates about members, rejected by the embedding program.
     claims_refused_veto,
-    /// Requests of rejected members for the whole member list, not answered.
+    /// Requests for the whole member list that were not answered, because this node rejects their
+    /// sender as a member.
     joins_refused,
-    /// Comparisons of member lists that were skipped, because earlier ones found only rejected
-    /// members.
+    /// Comparisons of member lists that were skipped, because earlier ones showed that the lists
+    /// differ only in members that this node rejects.
     comparisons_withheld,
     /// Plaintext packets, rejected because this node requires encryption.
     refused_plain,
@@ -96,8 +97,8 @@ counters! {
     /// source address can be forged. The request of a new member that joins by datagram does not
     /// count.
     sync_requests_dropped,
-    /// Datagrams from unknown peers with member lists or hashes of recent events, dropped because
-    /// answers to a join come by stream.
+    /// Member lists or hashes of recent events that an unknown peer sent by datagram. They are
+    /// dropped, because a real answer to a join comes by stream.
     views_dropped,
     /// Requests that need a scan of the whole member table, dropped because one packet had too many
     /// of them, or because they came from unknown peers.
@@ -112,19 +113,20 @@ counters! {
     streams_dropped,
     /// Messages to unvalidated addresses, dropped to prevent amplification.
     answers_withheld,
-    /// Datagrams with nothing but gossip about members, not sent because the transport allowed no
-    /// new connection.
+    /// Datagrams with only gossip about members, not sent because they needed a new connection and
+    /// the transport allowed none.
     gossip_withheld,
     /// Pings that validate the address of a new or moved member.
     addresses_asked,
     /// Updates rejected because no member of that name answered at the new address.
     claims_refused_unproven,
-    /// Updates dropped before their address was validated: too many arrived, or the datagram was
-    /// too short to allow a ping.
+    /// Updates dropped before the member's address was validated: too many arrived, or a validating
+    /// ping would have amplified their short datagram.
     claims_dropped,
     /// Requests by non-members to ping a member, rejected.
     relays_refused,
-    /// Messages rejected because the transport authenticated their sender under other names.
+    /// Messages rejected because their sender used a member name for which the transport has not
+    /// authenticated it.
     names_refused,
     /// User events, queries, answers and leaves that members passed on, rejected because they had
     /// no valid signature of their origin.
@@ -142,7 +144,8 @@ counters! {
     queries_dropped,
     /// Acks and answers to this node's queries, dropped because the program did not read them.
     replies_dropped,
-    /// Always 0, because declines wait until the node has time. Kept for existing programs.
+    /// Always 0. A message that declines a query is never dropped: it waits until the node has
+    /// time. Kept for existing programs.
     declines_dropped,
     /// Log lines about members, dropped because too many events came at once.
     log_lines_dropped,
