@@ -203,7 +203,7 @@ def joins() -> Entries:
 
     columns = {"seconds": "all know all", "kB": "sent", "streams": "streams"}
     run = sim("mass-join --nodes 1000 --seeds 3", is_slow=True)
-    yield Passage("streams of each, as means |", [run.cell(it) for it in columns.values()])
+    yield Passage("and streams per agent |", [run.cell(it) for it in columns.values()])
     run = sim("mass-join --nodes 250")
     cells = {name: run.cell(column) for name, column in columns.items()}
     yield Budget("each agent in a mass join", "among 250", cells)
@@ -257,7 +257,7 @@ def keys() -> Entries:
     small, large = both("bytes that it has received"), both("9 MB from 10 members")
     # chitchat takes no seed for its choice of peers, so only our times repeat.
     yield Passage("all members have a new key |", both("one key is seen by all")[:1])
-    yield Passage("9 MB of ten members |", [small[0], large[0]])
+    yield Passage("9 MB from ten members |", [small[0], large[0]])
     yield Passage("heap for 1 MB of keys |", both("heap for 1 MB of data"))
     yield Passage("writes 100 bytes a second |", both("sent per member"))
     table = "delivery of keys and requests"
@@ -289,7 +289,7 @@ def heap() -> Entries:
     node = run.printed("a node takes # bytes").divided_by(1024)
     yield Passage("| a node with keys and requests |", [node])
     member = run.printed("and each member #").divided_by(1000)
-    yield Passage("| each member of a small cluster, with a zone |", [member])
+    yield Passage("with a zone in its metadata |", [member])
     yield Passage("from 2,000 to 10,000 |", [run.printed("a further member takes #")])
     yield Passage("reads each `MemberInfo` |", [run.printed("and # with its MemberInfo")])
 
