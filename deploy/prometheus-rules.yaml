@@ -95,11 +95,11 @@ groups:
             numbers of members; the difference is {{ $value }}
           runbook: >-
             The numbers differ for seconds when members join or leave. A difference that lasts two
-            minutes means that some agents receive no packets from others, or reject those members
-            because of `max_members` or `allow`. In the dashboard panel "Live members listed by each
-            agent", find the agents with the lowest and the highest number. Compare their `swim
-            members`. If a link fails in one direction only, members are suspected and refute it
-            (`swim_own_refutations_total`).
+            minutes means that some agents receive no packets from certain members, or reject those
+            members because of `max_members` or `allow`. In the dashboard panel "Live members listed
+            by each agent", find the agents with the lowest and the highest number. Compare their
+            `swim members`. If a link fails in one direction only, members are suspected and refute
+            it (`swim_own_refutations_total`).
 
       - alert: SwimNotReady
         expr: swim_ready == 0
@@ -251,8 +251,8 @@ groups:
           summary: "Agent {{ or $labels.pod $labels.instance }} cannot listen on an address"
           runbook: >-
             `swim info` names the address and the reason. The agent listens there as soon as the
-            host has that address. If the address belongs to a container bridge, start that bridge.
-            Otherwise correct the address and restart the agent.
+            host has that address. If its interface is down, such as a container bridge, start that
+            interface. If the address is wrong, correct it and restart the agent.
 
       - alert: SwimReloadFailed
         expr: swim_reload_failed == 1

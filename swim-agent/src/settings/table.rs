@@ -53,8 +53,9 @@ settings! {
             text("IP|IFACE|NET", Bind::parse),
             "127.0.0.1, or the address that reaches the seeds"
         );
-        /// Address to which other members send, as behind NAT: an IP address, an interface or a
-        /// host name, each with or without :PORT. It does not change where the agent listens.
+        /// Address at which other members reach this agent: an IP address, an interface or a host
+        /// name, each with or without :PORT. Set it if it differs from `bind`, as behind NAT. It
+        /// does not change where the agent listens.
         advertise: Option<String> = optional(
             text("IP|IFACE|HOST", values::advertise),
             "the bound address, or an address of this host"

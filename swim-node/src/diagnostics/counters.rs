@@ -113,15 +113,15 @@ counters! {
     streams_dropped,
     /// Messages to unvalidated addresses, dropped to prevent amplification.
     answers_withheld,
-    /// Datagrams with only gossip about members, not sent because they needed a new connection and
-    /// the transport allowed none.
+    /// Gossip datagrams that were skipped, because the transport would not open a new connection
+    /// for them.
     gossip_withheld,
     /// Pings that validate the address of a new or moved member.
     addresses_asked,
     /// Updates rejected because no member of that name answered at the new address.
     claims_refused_unproven,
-    /// Updates dropped before the member's address was validated: too many arrived, or a validating
-    /// ping would have amplified their short datagram.
+    /// Updates dropped before the member's address was validated: too many arrived, or their
+    /// datagram was too short for the amplification limit to allow a ping.
     claims_dropped,
     /// Requests by non-members to ping a member, rejected.
     relays_refused,
