@@ -103,7 +103,7 @@ def foca() -> Entries:
 
     crash = sim("crash --nodes 100 --seeds 100 --against foca-5s,foca", is_slow=True)
     yield Passage("| time until all report it |", [None, crash.cell("all", contender="foca-5s")])
-    yield Passage("foca needs", [crash.cell("all", contender="foca")])
+    yield Passage("(`--against foca`), foca needs", [crash.cell("all", contender="foca")])
 
     run = sim("held --nodes 64 --seeds 3 --length 160s --against foca-5s", is_slow=True)
     for row, pause in [("every 32 s.", 5), ("pause for 8 s.", 8)]:
