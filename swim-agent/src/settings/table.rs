@@ -42,7 +42,7 @@ settings! {
             list(path("FILE.toml"), "none").repeated().flag_only().alias("config-dir");
         /// Name of this member, 1 to 255 bytes. It must be unique in the cluster.
         name: Option<String> =
-            optional(text("NAME", values::name), "the stored name, or the host name");
+            optional(text("NAME", values::name), "the name in data_dir, or else the host name");
         /// Name of the cluster, 1 to 64 bytes. The agent drops packets of other clusters.
         cluster: String = value(text("NAME", values::cluster), "swim");
         /// Address on which the agent listens for other members, by UDP and TCP: an IP address, an
