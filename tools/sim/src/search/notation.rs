@@ -4,7 +4,7 @@
 //! seed=7 members=24 tolerate=20s encrypted; 10s+18s drop=all 0-3 out except=9; 26s+15s pause 12
 //! ```
 //!
-//! A step is `START[+LENGTH] ACTION HOSTS`, and then its options. `docs/internals/search.md`
+//! A step is `START[+LENGTH] ACTION HOSTS`, and then its options. `tools/sim/SEARCH.md`
 //! lists the words.
 
 use std::fmt;
