@@ -37,8 +37,8 @@ class Release:
     version: str
     commit: str
     crates: tuple[str, ...]
-    # Variants of `GossipMessage` that a later release added (docs/upgrading.md). These are the only
-    # accepted breaks.
+    # Variants of `GossipMessage` that a later release added (docs/reference/older-releases.md).
+    # These are the only accepted breaks.
     later_variants: tuple[str, ...] = ()
     # The hidden items that must stay, because the manual names them. With None, all must stay.
     kept_hidden: tuple[str, ...] | None = None

@@ -59,9 +59,10 @@ fn listed() -> BTreeMap<String, String> {
     rows.collect()
 }
 
-/// Returns the new name of a metric by the table in `docs/upgrading.md`, or its only name.
-fn new_name(upgrading: &str, metric: &str) -> String {
-    let (_, table) = upgrading.split_once("| old counter | new |").expect("the table");
+/// Returns the new name of a metric by the table in `docs/reference/older-releases.md`, or its only
+/// name.
+fn new_name(page: &str, metric: &str) -> String {
+    let (_, table) = page.split_once("| old counter | new |").expect("the table");
     for line in table.lines().take_while(|line| !line.starts_with('#')) {
         let row = line.strip_prefix("| `").and_then(|row| row.strip_suffix("` |"));
         let Some((old, new)) = row.and_then(|row| row.split_once("` | `")) else { continue };
@@ -99,12 +100,12 @@ fn renamed_metrics_have_both_names() {
 
 #[test]
 fn metrics_keep_their_names_and_types() {
-    let Some(upgrading) = manual("upgrading.md") else { return };
+    let Some(page) = manual("reference/older-releases.md") else { return };
     // With certificates, there is one metric more.
     let agent = Authority::new("metrics").start("a", &[]);
     let (text, scrape) = scrape(&agent);
     let names: BTreeSet<_> =
-        scrape.samples.iter().map(|sample| new_name(&upgrading, &sample.metric)).collect();
+        scrape.samples.iter().map(|sample| new_name(&page, &sample.metric)).collect();
     let listed = listed();
     let promised: BTreeSet<_> = listed.keys().cloned().collect();
     assert_eq!(names, promised, "tests/it/metrics.txt has the list");
