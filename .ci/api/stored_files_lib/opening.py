@@ -48,12 +48,22 @@ def open_sample(program: Path, release: Release, folder: Path, faketime: Path | 
         owner.end(signal.SIGTERM)
         if sample.has_handled(lab, "member-failed crashed"):
             raise Failure("the handler gets a death again that it had before the restart")
+        if release.is_since("0.8.0") and death_record(lab.folder) != death_record(folder):
+            raise Failure("the record of a dead member, with its incarnation, has changed")
         for stored in folder.glob("data/services*.json"):
             written = (lab.folder / "data" / stored.name).read_text()
             services = json.loads(stored.read_bytes())["services"]
             if '"later' not in written or not has_all(json.loads(written)["services"], services):
                 raise Failure(f"{stored} has become {written}")
         expect_answers(owner.start(), release, before["answers"])
+
+
+def death_record(folder: Path) -> bytes:
+    """Returns the last record of `crashed` in the file `state`. No answer shows all its fields."""
+    state = (folder / "data/state").read_bytes()
+    # The name is the first field. The length and the checksum precede it, with four bytes each.
+    start = state.rindex(b"\x0a\x07crashed")
+    return state[start : start + int.from_bytes(state[start - 8 : start - 4], "little")]
 
 
 def expect_answers(owner: Agent, release: Release, expected: Any) -> None:
