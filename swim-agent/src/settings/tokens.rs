@@ -133,6 +133,7 @@ mod tests {
     }
 
     #[test]
+    #[expect(clippy::disallowed_methods, reason = "`mkfifo` reads no variable")]
     fn pipe_is_not_opened_again() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("pipe");

@@ -9,7 +9,8 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::time::{Duration, Instant};
 
 use crate::common::{
-    Agent, Process, assert_fails, eventually, file, run, socket_path, stderr, swim, until,
+    Agent, Process, assert_fails, eventually, file, run, socket_path, stderr, swim, toml_string,
+    until,
 };
 use rustix::process::Signal;
 
@@ -61,7 +62,7 @@ fn insecure_or_invalid_token_file_is_rejected() {
         assert_fails(&output, 2, culprit);
         assert!(stderr(&output).contains(&path), "{}", stderr(&output));
         assert_fails(&run(&["info", "--token-file", &path]), 2, culprit);
-        let config = file("token.toml", &format!("http_token_file = \"{path}\"\n"));
+        let config = file("token.toml", &format!("http_token_file = {}\n", toml_string(&path)));
         assert_fails(&run(&[&agent[..], &["--config", &config]].concat()), 2, culprit);
     }
     assert_fails(&run(&["info", "--token-file", "/nowhere/token"]), 2, "/nowhere/token");

@@ -5,7 +5,7 @@ use std::fs;
 
 use swim_agent::state;
 
-use crate::common::{Agent, directory, stderr, until};
+use crate::common::{Agent, directory, quoted, stderr, until};
 use crate::metrics::get;
 
 #[test]
@@ -14,7 +14,7 @@ fn nothing_is_removed_until_the_wait_ends() {
     let (data, log) = (place.join("data"), place.join("log"));
     let handler = format!(
         "--event-handler=member-failed,member-leave,service=echo $SWIM_EVENT $SWIM_SERVICE_STATUS >> {}",
-        log.display()
+        quoted(&log)
     );
     let args = ["--data-dir", data.to_str().unwrap(), "--tolerate-pause=1h", &handler];
     let events = || fs::read_to_string(&log).unwrap_or_default();

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crate::common::{
-    Agent, Process, assert_fails, failing_output, run, skip::skipped, stderr, stdout, swim, text,
-    until, without_settings,
+    Agent, Process, SWIM, assert_fails, failing_output, program, public_directory, run,
+    skip::skipped, stderr, stdout, swim, text, toml_string, unshare, until,
 };
 use serde_json::json;
 
@@ -82,7 +82,6 @@ fn invalid_configuration_file_is_named_in_one_line() {
         "/no/such.toml".to_owned(),
         String::new(),
     ] {
-        let shown = path.escape_debug().to_string();
         for output in [run(&["check-config", &path]), refused(&["--config", &path])] {
             let line = stderr(&output);
             assert_eq!(
@@ -91,8 +90,8 @@ fn invalid_configuration_file_is_named_in_one_line() {
                 "{path}: {line}"
             );
             assert!(
-                line.contains(&shown) || line.contains(r"odd \u{1b} name\n.toml"),
-                "{shown}: {line}"
+                line.contains(&path) || line.contains(r"odd \u{1b} name\n.toml"),
+                "{path:?}: {line}"
             );
             assert!(line.len() < 1_000, "{} bytes", line.len());
         }
@@ -153,7 +152,8 @@ fn missing_secret_is_no_usage_error() {
     {
         let secret = place.join("late").display().to_string();
         assert_fails(&refused(&[flag, &secret]), 1, &secret);
-        let config = write(&place, "c", format!("{key} = \"{secret}\"\n").as_bytes(), 0o600);
+        let config =
+            write(&place, "c", format!("{key} = {}\n", toml_string(&secret)).as_bytes(), 0o600);
         assert_fails(&refused(&["--config", &config]), 1, &secret);
         // A check is no start.
         assert_fails(&run(&["check-config", &config]), 2, "No such file");
@@ -162,16 +162,17 @@ fn missing_secret_is_no_usage_error() {
 
 #[test]
 fn mounted_secret_may_be_world_readable() {
-    // Other users may read this directory.
-    let temporary = tempfile::tempdir().unwrap();
+    let temporary = public_directory();
     let place = temporary.path().to_owned();
-    fs::set_permissions(&place, Permissions::from_mode(0o755)).unwrap();
     let ask = |mode| {
         let token = write(&place, &format!("token-{mode:o}"), b"s3cr3t\n", mode);
         as_nobody(&["info", "--http-addr", "127.0.0.1:1", "--token-file", &token])
     };
     let Some(mut readable) = ask(0o444) else { return };
     let is_own = !rustix::process::geteuid().is_root();
+    if is_own {
+        skipped("only root can write a token that another user reads");
+    }
     let code = if is_own { 2 } else { 3 };
     assert_eq!(readable.output().unwrap().status.code(), Some(code));
     let mut writable = ask(0o666).expect("it ran before");
@@ -289,26 +290,9 @@ fn until_some<T>(found: impl FnMut() -> Option<T>) -> T {
 fn on_tiny_disk(place: &Path, script: &str) -> Option<Output> {
     let disk = place.join("disk");
     fs::create_dir_all(&disk).unwrap();
-    let within = |script: &str| {
-        let mount = r#"mount -t tmpfs -o size=64k,nr_inodes=20 none "$D" || exit 77"#;
-        let mut command = Command::new("unshare");
-        command.args([
-            "--user",
-            "--map-root-user",
-            "--mount",
-            "sh",
-            "-c",
-            &format!("{mount}\n{script}"),
-        ]);
-        command.env("D", &disk).env("SWIM", env!("CARGO_BIN_EXE_swim")).output()
-    };
-    match within("true") {
-        Ok(output) if output.status.success() => Some(within(script).unwrap()),
-        _ => {
-            skipped("this system permits no mounts in a user namespace");
-            None
-        }
-    }
+    let mount = r#"mount -t tmpfs -o size=64k,nr_inodes=20 none "$0" && exec "$@""#;
+    let mut command = unshare(&["--mount", "sh", "-c", mount, disk.to_str().unwrap()])?;
+    Some(command.args(["sh", "-c", script]).env("D", &disk).env("SWIM", SWIM).output().unwrap())
 }
 
 #[test]
@@ -332,24 +316,18 @@ fn full_disk_is_reported_and_later_start_succeeds() {
 
 /// Returns a command that runs as an unprivileged user, or `None` if that is impossible.
 fn as_nobody(args: &[&str]) -> Option<Command> {
-    let mut command = if rustix::process::geteuid().is_root() {
-        let mut command = Command::new("setpriv");
-        command.args([
-            "--reuid=65534",
-            "--regid=65534",
-            "--clear-groups",
-            env!("CARGO_BIN_EXE_swim"),
-        ]);
+    if !rustix::process::geteuid().is_root() {
+        return Some(swim(args));
+    }
+    let command = |args: &[&str]| {
+        let mut command = program("setpriv");
+        // That user may not enter the folders above the program.
+        command.current_dir(Path::new(SWIM).parent().expect("a folder"));
+        command.args(["--reuid=65534", "--regid=65534", "--clear-groups", "./swim"]).args(args);
         command
-    } else {
-        Command::new(env!("CARGO_BIN_EXE_swim"))
     };
-    without_settings(&mut command);
-    if command.arg("version").output().is_ok_and(|output| output.status.success()) {
-        let mut again = Command::new(command.get_program());
-        let fixed = command.get_args().filter(|&argument| argument != "version");
-        without_settings(again.args(fixed).args(args));
-        return Some(again);
+    if command(&["version"]).output().is_ok_and(|output| output.status.success()) {
+        return Some(command(args));
     }
     skipped("root cannot run the command as another user here (setpriv)");
     None
@@ -378,10 +356,8 @@ fn keyring_of_another_owner_gets_a_warning() {
 
 #[test]
 fn permission_error_names_the_file() {
-    // Other users may read this directory.
-    let temporary = tempfile::tempdir().unwrap();
+    let temporary = public_directory();
     let place = temporary.path().to_owned();
-    fs::set_permissions(&place, Permissions::from_mode(0o755)).unwrap();
     let config = write(&place, "config", CONFIG.as_bytes(), 0o000);
     let token = write(&place, "token", b"s3cr3t\n", 0o000);
     let locked = place.join("locked");
@@ -418,7 +394,7 @@ fn permission_error_names_the_file() {
 
 #[test]
 fn failed_keygen_leaves_no_key_file() {
-    let temporary = tempfile::tempdir().unwrap();
+    let temporary = public_directory();
     let place = temporary.path().to_owned();
     // Files can be created and renamed in this directory, but it cannot be opened to sync them.
     fs::set_permissions(&place, Permissions::from_mode(0o333)).unwrap();

@@ -1,7 +1,9 @@
 //! Tests of `swim check-config`.
 #![cfg(unix)]
 
-use crate::common::{Agent, assert_fails, file, private_file, run, stderr, stdout, swim};
+use crate::common::{
+    Agent, assert_fails, file, path_of, private_file, run, stderr, stdout, swim, toml_string,
+};
 use serde_json::{Value, json};
 
 const WRONG: &str = r#"name = ""
@@ -95,7 +97,7 @@ fn misspelled_variable_gets_a_warning() {
 fn wrapped_token_gets_a_warning() {
     let token =
         private_file("wrapped-token", &format!("{}\n{}==\n", "x+/Y".repeat(16), "y".repeat(22)));
-    let path = file("wrapped.toml", &format!("http_token_file = {token:?}"));
+    let path = file("wrapped.toml", &format!("http_token_file = {}", toml_string(&token)));
     let output = run(&["check-config", &path]);
     assert!(output.status.success() && stderr(&output).contains("wrapped"), "{output:?}");
 }
@@ -322,7 +324,7 @@ fn largest_metadata_limit_starts() {
 #[test]
 fn file_in_place_of_the_data_directory_is_reported() {
     let path = file("no-directory.toml", "");
-    file("no-directory.toml", &format!("data_dir = '{path}'"));
+    file("no-directory.toml", &format!("data_dir = {}", toml_string(&path)));
     assert_fails(&run(&["check-config", &path]), 2, "is a file, not a directory");
 }
 
@@ -488,7 +490,7 @@ fn unreadable_file_is_named() {
     let empty = crate::common::directory("check-empty");
     assert!(stderr(&run(&["check-config", empty.to_str().unwrap()])).contains("no file *.toml"));
     assert_fails(&run(&["check-config"]), 2, "FILE.toml");
-    let path = std::path::PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("latin1.toml");
+    let path = path_of("latin1.toml");
     std::fs::write(&path, b"name = \"\xe9\"\n").unwrap();
     assert_fails(&run(&["check-config", path.to_str().unwrap()]), 2, "UTF-8");
     // A name of a megabyte, and characters that would control a terminal.

@@ -2,10 +2,10 @@
 #![cfg(unix)]
 
 use std::net::UdpSocket;
-use std::path::Path;
 
 use crate::common::{
-    Agent, Process, assert_fails, eventually, file, send_junk, stderr, stdout, text, until,
+    Agent, Process, assert_fails, eventually, file, send_junk, stderr, stdout, swim_in_shell, text,
+    until,
 };
 use rustix::process::Signal;
 use serde_json::Value;
@@ -131,14 +131,11 @@ fn removed_key_that_is_configured_is_named() {
 #[test]
 fn examples_in_help_run() {
     let agent = Agent::start("a", &["--meta", "role=db"]);
-    let program = Path::new(env!("CARGO_BIN_EXE_swim")).parent().expect("a folder");
     let mut count = 0;
     for command in ["members", "meta", "event", "query"] {
         let help = agent.ok(&[command, "--help"]);
         for example in help.lines().filter_map(|line| line.strip_prefix("Example: ")) {
-            let mut shell = std::process::Command::new("sh");
-            let path = format!("{}:{}", program.display(), std::env::var("PATH").unwrap());
-            shell.args(["-c", example]).env("PATH", path);
+            let mut shell = swim_in_shell(&format!(r#"PATH="${{1%/*}}:$PATH"; {example}"#));
             let output = shell.env("SWIM_HTTP_ADDR", agent.http.to_string()).output().unwrap();
             assert!(output.status.success(), "{example}: {}", stderr(&output));
             count += 1;

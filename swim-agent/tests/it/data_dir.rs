@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::Instant;
 
-use crate::common::{Agent, assert_fails, file, run, stderr, stdout, swim, text, until};
+use crate::common::{
+    Agent, assert_fails, file, run, stderr, stdout, swim, swim_in_shell, text, until,
+};
 use crate::metrics::get;
 use rustix::process::Signal;
 use swim_agent::state;
@@ -267,8 +269,7 @@ fn damaged_state_file_is_repaired_and_backed_up() {
 /// Builds an agent for which a full disk is a write error and not the end of the process.
 fn limited(place: &Path, blocks: &str) -> std::process::Command {
     let script = format!("trap '' XFSZ; ulimit -f {blocks}; exec \"$@\"");
-    let mut command = std::process::Command::new("sh");
-    command.args(["-c", &script, "sh", env!("CARGO_BIN_EXE_swim")]);
+    let mut command = swim_in_shell(&script);
     command.args(["agent", "--name", "a", "--profile", "local", "--bind", "127.0.0.1:0"]);
     command.args(["--http-addr", "127.0.0.1:0", "--data-dir", &path(place, "a")]);
     command

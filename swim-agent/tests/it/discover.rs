@@ -2,22 +2,26 @@
 //! virtual cable.
 #![cfg(target_os = "linux")]
 
-use std::process::Command;
-
-use crate::common::{Process, assert_fails, file, run, skip::skipped, swim, until};
+use crate::common::{
+    Process, SWIM, assert_fails, file, program, public_directory, run, skip::skipped, swim, until,
+};
 use rustix::process::Signal;
 use serde_json::Value;
 
 /// Two network namespaces with a virtual cable. They are deleted on drop.
-struct Hosts([String; 2]);
+struct Hosts {
+    names: [String; 2],
+    sockets: tempfile::TempDir,
+}
 
 impl Hosts {
     /// Creates the namespaces. Reports a skipped test and returns `None` if this user may not
     /// create them.
     fn new(test: &str) -> Option<Self> {
         let id = std::process::id();
-        let hosts = Self(["a", "b"].map(|host| format!("swim-{id}-{test}-{host}")));
-        let [a, b] = &hosts.0;
+        let names = ["a", "b"].map(|host| format!("swim-{id}-{test}-{host}"));
+        let hosts = Self { names, sockets: public_directory() };
+        let [a, b] = &hosts.names;
         let cable = format!("link add name eth7 netns {a} type veth peer name eth7 netns {b}");
         let steps = [
             format!("netns add {a}"),
@@ -41,11 +45,11 @@ impl Hosts {
 
     /// Starts an agent in one of the namespaces and returns it with its admin address.
     fn agent(&self, host: usize, args: &[&str]) -> (Process, String) {
-        let name = &self.0[host];
-        let socket = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.sock"));
+        let name = &self.names[host];
+        let socket = self.sockets.path().join(name);
         let http = format!("unix:{}", socket.display());
-        let mut command = Command::new("ip");
-        command.args(["netns", "exec", name, env!("CARGO_BIN_EXE_swim"), "agent", "--name", name]);
+        let mut command = program("ip");
+        command.args(["netns", "exec", name, SWIM, "agent", "--name", name]);
         command.args(["--profile", "local", "--http-addr", &http]).args(args);
         (Process::start(command), http)
     }
@@ -53,7 +57,7 @@ impl Hosts {
 
 impl Drop for Hosts {
     fn drop(&mut self) {
-        for host in &self.0 {
+        for host in &self.names {
             // The namespace may not exist.
             let _ = ip(&format!("netns del {host}"));
         }
@@ -61,7 +65,7 @@ impl Drop for Hosts {
 }
 
 fn ip(args: &str) -> Result<(), String> {
-    let done = Command::new("ip").args(args.split(' ')).output().map_err(|why| why.to_string())?;
+    let done = program("ip").args(args.split(' ')).output().map_err(|why| why.to_string())?;
     let why = String::from_utf8_lossy(&done.stderr).trim().to_owned();
     if done.status.success() { Ok(()) } else { Err(why) }
 }

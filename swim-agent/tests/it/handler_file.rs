@@ -4,10 +4,12 @@
 use std::fs;
 use std::path::PathBuf;
 
+use crate::common::process_table::has_group_ended;
 use crate::common::{
-    Agent, Process, assert_fails, eventually, file, run, shell_until, until, unused_path,
+    Agent, Process, assert_fails, eventually, file, handler_table, run, shell_until, until,
+    unused_path,
 };
-use rustix::process::{Pid, Signal, test_kill_process_group};
+use rustix::process::{Pid, Signal};
 
 fn read(path: &PathBuf) -> String {
     fs::read_to_string(path).unwrap_or_default()
@@ -25,7 +27,7 @@ fn hangup(agent: &Agent) -> String {
 
 /// Returns the configuration of a handler that writes a word for each event.
 fn table(word: &str, to: &str) -> String {
-    format!("[[event_handlers]]\nfilter = \"user:e\"\ncommand = \"echo {word} >> {to}\"\n")
+    handler_table(&format!("echo {word} >> {to}"), "filter = 'user:e'")
 }
 
 #[test]
@@ -68,7 +70,7 @@ fn removed_handler_finishes_running_and_drops_waiting_events() {
         "echo begun >> {to}; {}; echo done >> {to}",
         shell_until(&format!("test -e {to_go}"))
     );
-    let text = format!("[[event_handlers]]\nfilter = \"user\"\ncommand = \"{slow}\"\n");
+    let text = handler_table(&slow, "filter = 'user'");
     let config = file("outlive.toml", &text);
     let flag = format!("user=echo $SWIM_USER_NAME >> {to_received}");
     let agent = Agent::start("a", &["--config", &config, "--event-handler", &flag]);
@@ -145,9 +147,8 @@ fn invalid_file_changes_nothing_on_reload() {
 #[test]
 fn file_handler_has_its_own_timeout() {
     let (path, to) = unused_path("file-timeout");
-    let text = format!(
-        "[[event_handlers]]\ntimeout = \"300ms\"\ncommand = \"echo $$ > {to}; sleep 600 & sleep 600\"\n"
-    );
+    let text =
+        handler_table(&format!("echo $$ > {to}; sleep 600 & sleep 600"), "timeout = '300ms'");
     let config = file("timeout.toml", &text);
     let agent = Agent::start("a", &["--config", &config]);
     // On a busy machine, the timeout can end a command before its first step.
@@ -155,7 +156,7 @@ fn file_handler_has_its_own_timeout() {
         agent.ok(&["event", "e"]);
         Pid::from_raw(read(&path).strip_suffix('\n')?.parse().ok()?)
     });
-    until("the whole process group is killed", || test_kill_process_group(group).is_err());
+    until("the whole process group is killed", || has_group_ended(group));
     until("the timeout is logged", || agent.process.stderr().contains("killed after 300ms"));
 }
 
@@ -180,9 +181,7 @@ fn changed_handler_waits_for_its_running_command() {
         let command = format!(
             "[ $SWIM_EVENT = kv ] || exec sleep 0.2; echo begin >> {to}; {wait}; echo end >> {to}"
         );
-        let write = |rest| {
-            file("order.toml", &format!("[[event_handlers]]\ncommand = '{command}'\n{rest}"))
-        };
+        let write = |rest| file("order.toml", &handler_table(&command, rest));
         let agent = Agent::start("a", &["--config", &write("filter = 'kv:k,query'")]);
         agent.ok(&["kv", "set", "k1", "v"]);
         until("the first command runs", || read(&log) == "begin\n");
@@ -215,7 +214,7 @@ fn log_has_no_secret_of_a_command() {
 fn removed_plain_handler_delays_no_serf_script() {
     let ((log, to), (go, to_go)) = (unused_path("file-serf"), unused_path("file-serf-go"));
     let write = |filter: &str, command: &str| {
-        let text = format!("[[event_handlers]]\nfilter = '{filter}'\ncommand = '{command}'\n");
+        let text = handler_table(command, &format!("filter = '{filter}'"));
         file("serf-turn.toml", &text)
     };
     let wait = shell_until(&format!("test -e {to_go}"));

@@ -6,7 +6,7 @@ use std::io::{BufRead as _, BufReader};
 
 use serde_json::Value;
 
-use crate::common::{Agent, TIMEOUT, directory, eventually};
+use crate::common::{Agent, TIMEOUT, directory, eventually, quoted};
 
 /// Opens a stream of server-sent events, and returns its objects.
 fn stream(agent: &Agent, path: &str) -> impl Iterator<Item = Value> + use<> {
@@ -22,8 +22,7 @@ fn handlers_get_the_objects_of_the_streams() {
     let (received, bytes) = (place.join("received"), place.join("bytes"));
     fs::write(&bytes, b"\xff\0").unwrap();
     let filter = "json,member-join,member-update,member-leave,user,query,kv";
-    let a =
-        Agent::start("a", &[&format!("--event-handler={filter}=cat >> {}", received.display())]);
+    let a = Agent::start("a", &[&format!("--event-handler={filter}=cat >> {}", quoted(&received))]);
     let mut streams = [stream(&a, "/v1/events"), stream(&a, "/v1/kv/watch")];
     // Compares the next object of a stream that has this field.
     let mut compare = |field: &str, value: Value| {

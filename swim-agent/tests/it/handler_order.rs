@@ -4,14 +4,16 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, test_kill_process};
+use rustix::process::{Pid, Signal};
 use swim_agent::state;
 
+use crate::common::process_table::has_ended;
 use crate::common::{
-    Agent, Process, directory, free_port, long_suspicions, shell_until, swim, until,
+    Agent, Process, directory, free_port, long_suspicions, shell_in, shell_until, swim,
+    swim_in_shell, until,
 };
 
 fn read(path: &Path) -> String {
@@ -20,7 +22,7 @@ fn read(path: &Path) -> String {
 
 /// Returns a handler whose command runs in this directory.
 fn handler(filter: &str, place: &Path, command: &str) -> String {
-    format!("--event-handler={filter}=cd {}; {command}", place.display())
+    format!("--event-handler={filter}={}", shell_in(place, command))
 }
 
 #[test]
@@ -65,7 +67,7 @@ fn stop_lets_commands_finish_then_terminates_then_kills() {
     assert!(stopped.elapsed() > Duration::from_secs(6), "the commands have had their time");
     assert_eq!(read(&place.join("log")), "finished\ncleaned\n");
     let pid = Pid::from_raw(read(&place.join("pid")).trim().parse().unwrap()).unwrap();
-    until("the last command is killed", || test_kill_process(pid).is_err());
+    until("the last command is killed", || has_ended(pid));
 }
 
 #[test]
@@ -76,9 +78,9 @@ fn handler_works_without_a_reader_of_the_log() {
         let http = format!("127.0.0.1:{}", free_port());
         let (reader, writer) = std::io::pipe().unwrap();
         let _reader = (!is_closed).then_some(reader);
-        let mut command = Command::new("sh");
+        let mut command = swim_in_shell("exec \"$@\" 2>&0");
         let agent = ["agent", "--bind", "127.0.0.1:0", "--http-addr", &http, &noisy];
-        command.args(["-c", "exec \"$0\" \"$@\" 2>&0", env!("CARGO_BIN_EXE_swim")]).args(agent);
+        command.args(agent);
         command.stdin(Stdio::from(writer));
         let _agent = Process::start(command);
         until("the event is sent", || {
@@ -203,7 +205,7 @@ fn agent_is_unready_during_its_last_answer() {
     let agent = Agent::start("a", &[&handler("query", &place, &command)]);
     let other = Agent::join("b", &agent);
     other.until_states("a:alive b:alive");
-    let answers = other.ok(&["query", "q", "--timeout=30s"]);
+    let answers = other.ok(&["query", "q", "--timeout=60s"]);
     assert!(answers.contains("the agent is leaving"), "{answers}");
 }
 

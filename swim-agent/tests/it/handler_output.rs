@@ -2,12 +2,11 @@
 #![cfg(unix)]
 
 use std::fs;
-use std::process::Command;
 
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::common::{Agent, directory, shell_until, text, until};
+use crate::common::{Agent, directory, shell_in, shell_until, swim_in_shell, text, until};
 
 fn start(command: &str, flags: &[&str]) -> Agent {
     let handler = format!("--event-handler=user={command}");
@@ -50,7 +49,7 @@ fn lines_of_concurrent_commands_stay_apart() {
     let place = directory("handler-apart");
     let both = shell_until("[ -e x -a -e y ]");
     let name = "printf $SWIM_USER_NAME >&2";
-    let command = format!("cd {}; {name}; echo > $SWIM_USER_NAME; {both}; {name}", place.display());
+    let command = shell_in(&place, &format!("{name}; echo > $SWIM_USER_NAME; {both}; {name}"));
     let agent = start(&command, &["--log-format=json"]);
     for name in ["x", "y"] {
         agent.ok(&["event", name]);
@@ -88,7 +87,7 @@ fn many_background_processes_survive() {
     // The background processes wait until this is closed.
     let gate = fs::File::options().read(true).write(true).open(fifo).unwrap();
     let background = "(read _ <&3; echo late >&2; echo >> done) & echo >> begun";
-    let command = format!("cd {}; exec 3< wait; {background}", place.display());
+    let command = shell_in(&place, &format!("exec 3< wait; {background}"));
     let mut agent = start(&command, &[]);
     let count = |name| fs::read(place.join(name)).unwrap_or_default().len();
     let open_files = |agent: &Agent| {
@@ -114,8 +113,7 @@ fn flood_displaces_no_line_of_the_agent() {
     let script = format!("mkfifo log; {{ {gate}; cat >&2; }} < log & exec \"$@\" 2> log");
     let flood = "yes $(printf %01000d 0) | head -n 4000 >&2; exit 3";
     let agent = "agent --name a --bind 127.0.0.1:0 --http-addr 127.0.0.1:0 --event-handler";
-    let mut command = Command::new("sh");
-    command.args(["-c", &script, "sh", env!("CARGO_BIN_EXE_swim")]);
+    let mut command = swim_in_shell(&script);
     command.args(agent.split(' ')).arg(format!("query={flood}")).current_dir(&place);
     let mut agent = Agent::of("a", command);
     // The query returns when the agent has logged the failure.
@@ -130,6 +128,6 @@ fn flood_displaces_no_line_of_the_agent() {
 #[test]
 fn answer_is_printed_without_final_line_feed() {
     let agent = Agent::start("a", &["--event-handler", "query=echo a; echo b"]);
-    assert!(agent.ok(&["query", "q"]).contains("): a\\nb\n"));
-    assert!(agent.ok(&["query", "q", "--format", "json"]).contains(r#""a\nb\n""#));
+    assert!(agent.ok(&["query", "q", "--timeout=1m"]).contains("): a\\nb\n"));
+    assert!(agent.ok(&["query", "q", "--timeout=1m", "--format", "json"]).contains(r#""a\nb\n""#));
 }

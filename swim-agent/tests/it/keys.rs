@@ -5,7 +5,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use crate::common::{Agent, assert_fails, directory, file, run, stderr, stdout, text, until};
+use crate::common::{
+    Agent, assert_fails, directory, file, quoted, run, stderr, stdout, text, toml_string, until,
+};
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -144,7 +146,7 @@ fn invalid_keyring_file_is_rejected_without_leaking_keys() {
         fs::write(&path, text).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
         let agent = ["agent", "--bind", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"];
-        let config = file("keyring.toml", &format!("keyring_file = \"{path}\"\n"));
+        let config = file("keyring.toml", &format!("keyring_file = {}\n", toml_string(&path)));
         for output in [
             run(&[&agent[..], &["--keyring-file", &path]].concat()),
             run(&[&agent[..], &["--config", &config]].concat()),
@@ -175,7 +177,7 @@ fn sighup_reloads_sealing_and_keys_or_changes_nothing() {
     let place = directory("hangup");
     let ((ring, old), (new, id)) = (key(&place, "ring"), key(&place, "new"));
     let config = |sealing: &str| {
-        let text = format!("keyring_file = \"{ring}\"\nsealing = \"{sealing}\"\n");
+        let text = format!("keyring_file = {}\nsealing = \"{sealing}\"\n", toml_string(&ring));
         file("hangup-keys.toml", &text)
     };
     let agent = Agent::start("a", &["--config", &config("accept")]);
@@ -210,7 +212,8 @@ fn cluster_enables_encryption_step_by_step() {
     let (ring, _) = key(&place, "ring");
     let plain = Agent::start("a", &[]);
     let config = |name: &str, sealing: &str| {
-        let text = format!("keyring_file = \"{}\"\nsealing = \"{sealing}\"\n", copy(&ring, name));
+        let text =
+            format!("keyring_file = {}\nsealing = \"{sealing}\"\n", toml_string(copy(&ring, name)));
         file(&format!("migration-{name}.toml"), &text)
     };
     let (a, b) = (plain.gossip.to_string(), config("b", "accept"));
@@ -285,7 +288,7 @@ fn secrets_appear_in_no_output_or_file() {
     let join = |seed: &str, name: &str| {
         let keyring = copy(&ring, name);
         let data = place.join(format!("{name}-data")).to_str().unwrap().to_owned();
-        let seen = format!("env >> {}", place.join("handled").display());
+        let seen = format!("*=env >> {}", quoted(place.join("handled")));
         let mut args =
             vec!["--keyring-file", &keyring, "--log-level", "trace", "--data-dir", &data];
         args.extend(["--event-handler", &seen]);

@@ -5,7 +5,9 @@ use std::fs;
 
 use serde_json::json;
 
-use crate::common::{Agent, Process, assert_fails, directory, stderr, until};
+use crate::common::{
+    Agent, Process, assert_fails, directory, handler_table, quoted, stderr, until,
+};
 
 #[test]
 fn values_arrive_unchanged_at_other_agents() {
@@ -33,8 +35,10 @@ fn values_arrive_unchanged_at_other_agents() {
 #[test]
 fn watch_and_handlers_get_sets_and_removals() {
     let log = directory("kv-handler").join("log");
-    let command = format!("echo $SWIM_KV_ACTION $SWIM_KV_MEMBER $SWIM_KV_KEY $(cat) >> {log:?}");
-    let for_all = format!("--event-handler=[ $SWIM_EVENT != kv ] || echo unasked >> {log:?}");
+    let command =
+        format!("echo $SWIM_KV_ACTION $SWIM_KV_MEMBER $SWIM_KV_KEY $(cat) >> {}", quoted(&log));
+    let for_all =
+        format!("--event-handler=[ $SWIM_EVENT != kv ] || echo unasked >> {}", quoted(&log));
     let a = Agent::start("a", &[&format!("--event-handler=kv:shard/={command}"), &for_all]);
     let b = Agent::join("b", &a);
     b.ok(&["kv", "set", "load", "1"]);
@@ -63,8 +67,8 @@ fn handler_added_by_a_reload_gets_the_keys_that_exist() {
     let folder = directory("kv-reload");
     let (config, log) = (folder.join("swim.toml"), folder.join("log"));
     let table = |name| {
-        let command = format!("echo {name} $SWIM_KV_KEY >> {}", log.display());
-        format!("[[event_handlers]]\nfilter = 'kv'\ncommand = '{command}'\n")
+        let command = format!("echo {name} $SWIM_KV_KEY >> {}", quoted(&log));
+        handler_table(&command, "filter = 'kv'")
     };
     fs::write(&config, table("first")).unwrap();
     let agent = Agent::start("a", &["--config", config.to_str().unwrap()]);

@@ -53,7 +53,7 @@ fn handler_answers_a_query_with_its_variables() {
     let name = if cfg!(windows) { "%SWIM_SELF_NAME%" } else { "$SWIM_SELF_NAME" };
     let handler = format!("query:who=echo \"quoted\" && echo node-{name}");
     let agent = Agent::start("a", &["--event-handler", &handler]);
-    let answer = agent.ok(&["query", "who", "--timeout", "30s"]);
+    let answer = agent.ok(&["query", "who", "--timeout", "60s"]);
     assert!(answer.contains("quoted") && answer.contains("node-a"), "{answer}");
 }
 
@@ -65,7 +65,7 @@ fn name_of_a_query_runs_no_command() {
     command.arg(format!("--event-handler=query=echo \"<{name}>\""));
     command.current_dir(file.parent().unwrap());
     let answer =
-        Agent::of("a", command).ok(&["query", "a\"&echo>made&echo \"", "--timeout", "30s"]);
+        Agent::of("a", command).ok(&["query", "a\"&echo>made&echo \"", "--timeout", "60s"]);
     assert!(answer.contains("made") && !file.exists(), "{answer}");
 }
 

@@ -6,7 +6,9 @@ use std::path::PathBuf;
 
 use rustix::process::Signal;
 
-use crate::common::{Agent, LONG_SUSPICIONS, assert_fails, directory, file, run, stderr};
+use crate::common::{
+    Agent, LONG_SUSPICIONS, assert_fails, directory, file, run, stderr, toml_string,
+};
 
 /// A directory with an authority, and with the certificates that it issued.
 pub(crate) struct Authority(PathBuf);
@@ -167,10 +169,10 @@ fn change_to_quic(test: &str, flags: &[&str]) {
     let everybody = "web-1:alive web-2:alive web-3:alive";
     let config = |name: &str, mode: &str| {
         let text = format!(
-            "transport = \"quic\"\ntls_mode = \"{mode}\"\ntls_ca = {:?}\ntls_cert = {:?}\ntls_key = {:?}\n",
-            authority.path("ca.pem"),
-            authority.path(&format!("{name}.pem")),
-            authority.path(&format!("{name}.key")),
+            "transport = \"quic\"\ntls_mode = \"{mode}\"\ntls_ca = {}\ntls_cert = {}\ntls_key = {}\n",
+            toml_string(authority.path("ca.pem")),
+            toml_string(authority.path(&format!("{name}.pem"))),
+            toml_string(authority.path(&format!("{name}.key"))),
         );
         file(&format!("{test}-{name}.toml"), &(text + LONG_SUSPICIONS))
     };

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::common::{Agent, TIMEOUT, assert_fails, directory, run, until};
+use crate::common::{Agent, TIMEOUT, assert_fails, directory, run, toml_string, until};
 
 /// The tokens, from the fewest rights to all.
 const TOKENS: [&str; 4] = ["wrong", "read", "service", "full"];
@@ -28,7 +28,7 @@ fn write_token(folder: &Path, key: &str, token: &str) {
     let path = folder.join(key);
     fs::write(&path, token).unwrap();
     fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
-    fs::write(path.with_extension("toml"), format!("{key} = {path:?}")).unwrap();
+    fs::write(path.with_extension("toml"), format!("{key} = {}", toml_string(&path))).unwrap();
 }
 
 impl Site {

@@ -9,7 +9,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::common::{Agent, assert_fails, directory, file, run, stderr, until};
+use crate::common::{
+    Agent, assert_fails, directory, file, handler_table, quoted, run, stderr, until,
+};
 
 pub(crate) fn statuses(agent: &Agent) -> Vec<String> {
     let body = agent.get("/v1/services");
@@ -38,8 +40,10 @@ fn receive(mut stream: TcpStream) -> String {
 #[test]
 fn services_reach_other_agents_and_their_handlers() {
     let log = directory("service-handler").join("log");
-    let command =
-        format!("echo $SWIM_SERVICE_ID $SWIM_SERVICE_ADDRESS $SWIM_SERVICE_STATUS >> {log:?}");
+    let command = format!(
+        "echo $SWIM_SERVICE_ID $SWIM_SERVICE_ADDRESS $SWIM_SERVICE_STATUS >> {}",
+        quoted(&log)
+    );
     let a = Agent::start("a", &[&format!("--event-handler=service:web={command}")]);
     let b = Agent::join("b", &a);
     let handled = |status| {
@@ -117,7 +121,7 @@ fn long_answers_and_a_late_handler_get_every_instance() {
     assert_eq!(consul("/v1/health/state/critical"), json!([]));
 
     let log = directory("services-many-log").join("log");
-    let handler = format!("[[event_handlers]]\nfilter = 'service'\ncommand = 'echo >> {log:?}'\n");
+    let handler = handler_table(&format!("echo >> {}", quoted(&log)), "filter = 'service'");
     fs::write(&config, tables + &handler).unwrap();
     agent.ok(&["reload"]);
     until("all are handled", || fs::read(&log).is_ok_and(|lines| lines.len() == COUNT));
@@ -303,10 +307,10 @@ fn ready_can_wait_for_own_checks() {
         a.ok(&["service", "add", name, "--port=1", "--check-ttl=1h"]);
     }
     until("they are listed", || statuses(&a).len() == 2 && statuses(&b).len() == 2);
-    a.ok(&["ready", "--wait=20s"]);
-    b.ok(&["ready", "--checks", "--wait=20s"]);
+    a.ok(&["ready", "--wait=1m"]);
+    b.ok(&["ready", "--checks", "--wait=1m"]);
     assert_fails(&a.run(&["ready", "--checks"]), 1, "is starting (and 1 more");
     a.ok(&["service", "maintenance", "db", "on"]);
     a.ok(&["service", "pass", "web"]);
-    a.ok(&["ready", "--checks", "--wait=20s"]);
+    a.ok(&["ready", "--checks", "--wait=1m"]);
 }

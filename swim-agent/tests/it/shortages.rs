@@ -6,7 +6,7 @@ use std::net::TcpStream;
 
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, prlimit};
 
-use crate::common::{Agent, directory, file, until};
+use crate::common::{Agent, directory, file, quoted, until};
 
 const WARNING: &str = "short of file descriptors";
 
@@ -22,7 +22,7 @@ pub(crate) fn without_descriptors(agent: &Agent, during: impl FnOnce()) {
 #[test]
 fn handlers_get_their_events_after_a_shortage() {
     let seen = directory("shortage-handlers").join("seen");
-    let handler = format!("member-join,member-leave=cut -f1 >> {}", seen.display());
+    let handler = format!("member-join,member-leave=cut -f1 >> {}", quoted(&seen));
     let agent = Agent::start("a", &["--event-handler", &handler]);
     let mut other = Agent::join("b", &agent);
     let is_seen = |names| fs::read_to_string(&seen).is_ok_and(|text| text == names);

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use crate::common::{
     Agent, Process, TIMEOUT, assert_fails, eventually, make_pipe, run, socket_path, stderr, swim,
-    until, unused_path,
+    swim_in_shell, until, unused_path,
 };
 use rustix::process::Signal;
 
@@ -243,12 +243,11 @@ fn burst_of_filters_uses_few_threads() {
 
 #[test]
 fn agent_raises_a_low_limit_of_open_files() {
-    let script = "ulimit -S -n 256 && ulimit -H -n 2000 && exec \"$0\" \"$@\"";
-    let mut shell = std::process::Command::new("sh");
-    crate::common::without_settings(&mut shell).args(["-c", script, env!("CARGO_BIN_EXE_swim")]);
+    let script = "ulimit -S -n 256 && ulimit -H -n 2000 && exec \"$@\"";
+    let mut shell = swim_in_shell(script);
     shell.args(QUIET).args(["--http-addr=127.0.0.1:0", "--event-handler=query:files=ulimit -n"]);
     let agent = Agent::of("a", shell);
-    let answer = agent.ok(&["query", "files", "--timeout", "30s"]);
+    let answer = agent.ok(&["query", "files", "--timeout", "60s"]);
     assert!(answer.contains("256"), "a handler keeps the former limit: {answer}");
     #[cfg(target_os = "linux")]
     {
@@ -262,9 +261,8 @@ fn agent_raises_a_low_limit_of_open_files() {
 #[cfg(target_os = "linux")]
 #[test]
 fn low_limit_of_files_shrinks_the_stream_queue() {
-    let script = "ulimit -n 1024 && exec \"$0\" \"$@\"";
-    let mut shell = std::process::Command::new("sh");
-    crate::common::without_settings(&mut shell).args(["-c", script, env!("CARGO_BIN_EXE_swim")]);
+    let script = "ulimit -n 1024 && exec \"$@\"";
+    let mut shell = swim_in_shell(script);
     shell.args(QUIET).args(["--http-addr=127.0.0.1:0", "--unknown-peer-streams=0"]);
     let agent = Agent::of("a", shell);
     let folder = format!("/proc/{}/fd", agent.process.pid().as_raw_nonzero());

@@ -6,7 +6,7 @@ use std::fs;
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::common::{Agent, assert_fails, directory, file, text, until};
+use crate::common::{Agent, assert_fails, directory, file, quoted, text, until};
 use crate::services::statuses;
 
 #[test]
@@ -102,7 +102,7 @@ fn handlers_get_removals_from_during_a_restart() {
     let (place, seed) = (directory("removed-meanwhile"), Agent::start("seed", &[]));
     let (log, address) = (place.join("log"), text(&seed.members()["seed"]["address"]));
     let words = "$SWIM_SERVICE_NAME $SWIM_SERVICE_STATUS $SWIM_KV_KEY $SWIM_KV_ACTION";
-    let handler = format!("--event-handler=service,kv:key=echo {words} >> {log:?}");
+    let handler = format!("--event-handler=service,kv:key=echo {words} >> {}", quoted(&log));
     let args = ["--data-dir", place.to_str().unwrap(), "--join", &address, &handler];
     let run_for = |expected: &[&str]| {
         fs::write(&log, "").unwrap();

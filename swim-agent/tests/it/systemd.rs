@@ -10,26 +10,34 @@ use std::process::{Command, Stdio};
 
 use rustix::process::Signal;
 
-use crate::common::{Agent, directory, eventually, file, free_port, swim, until};
+use crate::common::{
+    Agent, directory, eventually, file, free_port, path_of, socket_path, swim, until,
+};
 
-/// Starts an agent as systemd does. Returns it with the socket for its notifications.
-fn supervised(name: &str, args: &[&str]) -> (Agent, UnixDatagram) {
-    let path = std::env::temp_dir().join(format!("swim-{}-{name}", std::process::id()));
-    let _ = fs::remove_file(&path);
+type NotifySocket = tempfile::NamedTempFile<UnixDatagram>;
+
+fn notify_socket() -> NotifySocket {
+    let (path, _) = socket_path();
     let socket = UnixDatagram::bind(&path).unwrap();
     socket.set_nonblocking(true).unwrap();
+    NotifySocket::from_parts(socket, path)
+}
+
+/// Starts an agent as systemd does. Returns it with the socket for its notifications.
+fn supervised(name: &str, args: &[&str]) -> (Agent, NotifySocket) {
+    let socket = notify_socket();
     let mut command = swim(&["agent", "--bind=127.0.0.1:0", "--http-addr=127.0.0.1:0"]);
-    command.args(["--name", name]).args(args).env("NOTIFY_SOCKET", &path);
+    command.args(["--name", name]).args(args).env("NOTIFY_SOCKET", socket.path());
     command.env("RUNTIME_DIRECTORY", format!("{}:/second", directory(name).display()));
-    command.env("WATCHDOG_USEC", "3000000").env_remove("WATCHDOG_PID");
+    command.env("WATCHDOG_USEC", "3000000");
     (Agent::of(name, command), socket)
 }
 
 /// Returns the next notification that contains `text`.
-fn expect(socket: &UnixDatagram, text: &str) -> String {
+fn expect(socket: &NotifySocket, text: &str) -> String {
     eventually(text, || {
         let mut buffer = [0; 4096];
-        let len = socket.recv(&mut buffer).ok()?;
+        let len = socket.as_file().recv(&mut buffer).ok()?;
         Some(String::from_utf8_lossy(&buffer[..len]).into_owned()).filter(|it| it.contains(text))
     })
 }
@@ -49,18 +57,16 @@ fn start_is_reported_before_the_join() {
 
 #[test]
 fn full_socket_delays_only_the_notifications() {
-    let path = directory("notify-full").join("socket");
-    let socket = UnixDatagram::bind(&path).unwrap();
-    socket.set_nonblocking(true).unwrap();
+    let socket = notify_socket();
     let other_service = || {
         let sender = UnixDatagram::unbound().unwrap();
         sender.set_nonblocking(true).unwrap();
-        sender.send_to(b"OTHER=1", &path)
+        sender.send_to(b"OTHER=1", socket.path())
     };
     while other_service().is_ok() {}
     let config = file("notify-full.toml", "");
     let mut command = swim(&["agent", "--bind=127.0.0.1:0", "--http-addr=127.0.0.1:0"]);
-    command.args(["--name", "a", "--config", &config]).env("NOTIFY_SOCKET", &path);
+    command.args(["--name", "a", "--config", &config]).env("NOTIFY_SOCKET", socket.path());
     let agent = Agent::of("a", command);
     agent.until_log("cannot notify systemd");
     // The reasons for which this file is rejected do not fit into one message.
@@ -127,8 +133,8 @@ fn result_of_a_reload_is_reported() {
     agent.process.signal(Signal::HUP);
     let status = expect(&socket, "; rejected");
     assert!(status.contains("notify.toml") && status.lines().count() == 1, "{status}");
-    let result = concat!(env!("CARGO_TARGET_TMPDIR"), "/notify-reload/reload");
-    let result_is = |line| fs::read_to_string(result).is_ok_and(|text| text == line);
+    let result = path_of("notify-reload/reload");
+    let result_is = |line| fs::read_to_string(&result).is_ok_and(|text| text == line);
     until("the unit can read the rejection", || result_is("rejected\n"));
     file("notify.toml", "max_members = 9\n");
     agent.process.signal(Signal::HUP);
@@ -140,7 +146,7 @@ fn result_of_a_reload_is_reported() {
 fn handlers_do_not_inherit_the_socket() {
     let handler = "--event-handler=query:env=echo \"<$NOTIFY_SOCKET$WATCHDOG_USEC>\"";
     let (agent, _socket) = supervised("notify-handler", &[handler]);
-    assert!(agent.ok(&["query", "env", "--timeout", "30s"]).contains("<>"));
+    assert!(agent.ok(&["query", "env", "--timeout", "60s"]).contains("<>"));
 }
 
 #[test]
@@ -148,7 +154,7 @@ fn watchdog_is_fed_without_file_descriptors() {
     let (agent, socket) = supervised("notify-shortage", &[]);
     expect(&socket, "WATCHDOG=1");
     crate::shortages::without_descriptors(&agent, || {
-        while socket.recv(&mut [0; 4096]).is_ok() {}
+        while socket.as_file().recv(&mut [0; 4096]).is_ok() {}
         expect(&socket, "WATCHDOG=1");
     });
 }

@@ -97,7 +97,7 @@ fn silent_unix_socket_does_not_prolong_the_wait() {
 #[test]
 fn wait_for_the_join_counts_against_the_timeout() {
     let seed = format!("127.0.0.1:{}", free_port());
-    let agent = Agent::start("a", &["--join", &seed, "--event-handler", "query=sleep 10"]);
+    let agent = Agent::start("a", &["--join", &seed, "--event-handler", "query=sleep 600"]);
     let printed = stdout(&agent.run_until_answered(&["query", "q", "--timeout", "2s"]));
     assert!(printed.ends_with("no answer from a\n"), "{printed}");
     // The reason is still that of the agent, although the last request had little time.

@@ -2,9 +2,9 @@
 #![cfg(unix)]
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
-use crate::common::{Agent, assert_fails, directory, stderr, stdout, swim, until};
+use crate::common::{Agent, assert_fails, directory, program, stderr, stdout, swim, until};
 use crate::metrics::get_with_token;
 
 /// `issue NAME ISSUER [OPTIONS]` writes a certificate and its key.
@@ -18,26 +18,36 @@ const FUNCTIONS: &str = r#"
         openssl req -config /dev/null -x509 -nodes -days 365 -subj /CN=$name $by "$@" \
             -keyout $name.key -out $name.pem
     }
-    revoke() {
-        printf '[ca]\ndefault_ca=d\n[d]\ndatabase=index\ndefault_md=sha256\n' > ca.cnf
+    as_authority() {
+        printf '%s\n' '[ca]' default_ca=d '[d]' database=index default_md=sha256 new_certs_dir=. \
+            rand_serial=yes copy_extensions=copy policy=p '[p]' commonName=supplied > ca.cnf
         touch index
-        openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -revoke $1.pem
-        openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -gencrl -crldays 7 >> ca.pem
+        openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key "$@"
+    }
+    revoke() {
+        as_authority -revoke $1.pem
+        as_authority -gencrl -crldays 7 >> ca.pem
     }
     expire() {
         openssl req -config /dev/null -new -key $1.key -subj /CN=$1 $SAN -out request
-        openssl x509 -req -in request -copy_extensions copy -CA ca.pem -CAkey ca.key -days -1 \
+        as_authority -batch -notext -in request -startdate 200101000000Z -enddate 200102000000Z \
             -out $1.pem
     }
+    export OPENSSL_CONF=/dev/null
     umask 077
 "#;
 const FILES: [&str; 6] = ["--tls-ca", "ca.pem", "--tls-cert", "a.pem", "--tls-key", "a.key"];
 
-/// Returns a directory with an authority, or `None` without OpenSSL 3.
+/// Returns the major version. The `openssl` of macOS is LibreSSL, which has other options.
+fn openssl_version() -> Option<u32> {
+    let output = program("openssl").arg("version").output().ok()?;
+    stdout(&output).strip_prefix("OpenSSL ")?.split('.').next()?.parse().ok()
+}
+
+/// Returns a directory with an authority, or `None` without a suitable OpenSSL.
 fn authority(test: &str) -> Option<PathBuf> {
-    let version = Command::new("openssl").arg("version").output();
-    if !version.is_ok_and(|output| stdout(&output).starts_with("OpenSSL 3")) {
-        crate::common::skip::skipped("needs OpenSSL 3");
+    if openssl_version().is_none_or(|major| major < 3) {
+        crate::common::skip::skipped("it needs OpenSSL 3 or newer");
         return None;
     }
     let dir = directory(&format!("issuers-{test}"));
@@ -46,7 +56,7 @@ fn authority(test: &str) -> Option<PathBuf> {
 }
 
 fn shell(dir: &Path, script: &str) {
-    let mut shell = Command::new("sh");
+    let mut shell = program("sh");
     let output = shell.args(["-ec", &[FUNCTIONS, script].concat()]).current_dir(dir).output();
     let output = output.unwrap();
     assert!(output.status.success(), "{script}: {}", stderr(&output));

@@ -6,21 +6,21 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
 use std::num::NonZero;
 use std::os::fd::OwnedFd;
-use std::os::unix::ffi::OsStrExt as _;
-use std::path::Path;
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Command, ExitStatus};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
 use crate::common::{Agent, KILLED_IS_SILENT, assert_fails, eventually, free_port, text, until};
-use rustix::process::{Pid, Signal};
+use process_wrap::std::{ChildWrapper, CommandWrap, ProcessSession};
+use rustix::fs::{Mode, OFlags};
+use rustix::process::Signal;
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Action, LocalModes, Termios, Winsize, tcflow, tcgetattr, tcsetwinsize};
 use serde_json::json;
 
 /// Command in a terminal, and the contents of the screen.
 struct Screen {
-    child: Child,
+    child: Box<dyn ChildWrapper>,
     keys: File,
     /// The command's end of the terminal, which shows the terminal's modes.
     line: OwnedFd,
@@ -33,17 +33,15 @@ impl Screen {
         let ours = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).expect("a terminal");
         grantpt(&ours).and_then(|()| unlockpt(&ours)).expect("it is ours");
         let name = ptsname(&ours, Vec::new()).expect("it has a name");
-        let name = Path::new(std::ffi::OsStr::from_bytes(name.as_bytes()));
-        let line = File::options().read(true).write(true).open(name).expect("it opens");
+        let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
+        let line = rustix::fs::open(name, flags, Mode::empty()).expect("it opens");
         let size = Winsize { ws_row: height, ws_col: width, ws_xpixel: 0, ws_ypixel: 0 };
         tcsetwinsize(&line, size).expect("it takes a size");
         let before = tcgetattr(&line).expect("it has modes");
-        // The environment of the tests may set these.
-        for name in ["TERM", "COLUMNS", "LINES"] {
-            command.env_remove(name);
-        }
         let side = || line.try_clone().expect("its descriptor can be copied");
-        let child = command.stdin(side()).stdout(side()).stderr(side()).spawn();
+        command.stdin(side()).stdout(side()).stderr(side());
+        // In the session of the tests, the command would take its size from the user's `/dev/tty`.
+        let child = CommandWrap::from(command).wrap(ProcessSession).spawn();
         let some = |size| NonZero::new(size).expect("a terminal has a size");
         let shown = Arc::new(Mutex::new(vt100::Parser::new(some(height), some(width), 0)));
         let keys = File::from(ours);
@@ -55,7 +53,7 @@ impl Screen {
                 parser.lock().expect("no reader has panicked").process(&bytes[..read]);
             }
         });
-        Self { child: child.expect("the command starts"), keys, line: line.into(), before, shown }
+        Self { child: child.expect("the command starts").into_inner(), keys, line, before, shown }
     }
 
     fn top(agent: &Agent, size: (u16, u16)) -> Self {
@@ -93,14 +91,14 @@ impl Screen {
     }
 
     fn signal(&self, signal: Signal) {
-        rustix::process::kill_process(Pid::from_child(&self.child), signal).expect("it runs");
+        self.child.signal(signal.as_raw()).expect("it runs");
     }
 
     /// Waits until the command has ended, and checks that it has restored the terminal.
     fn ended(&mut self) -> ExitStatus {
         let status = eventually("it ends", || self.child.try_wait().expect("its state is known"));
         let after = tcgetattr(&self.line).expect("it has modes");
-        assert_eq!(after.local_modes, self.before.local_modes);
+        assert_eq!(local_modes(&after), local_modes(&self.before));
         assert!(after.local_modes.contains(LocalModes::ECHO | LocalModes::ICANON));
         assert_eq!(after.input_modes, self.before.input_modes);
         until("the screen is given back", || {
@@ -109,6 +107,11 @@ impl Screen {
         });
         status
     }
+}
+
+/// Leaves out `PENDIN`, which is no setting: macOS sets it when a terminal returns from raw mode.
+fn local_modes(modes: &Termios) -> LocalModes {
+    modes.local_modes - LocalModes::PENDIN
 }
 
 impl Drop for Screen {
@@ -245,7 +248,7 @@ fn stuck_terminal_does_not_prevent_exit() {
     let status = eventually("it ends", || screen.child.try_wait().expect("its state is known"));
     assert!(status.success(), "{status}");
     let after = tcgetattr(&screen.line).expect("it has modes");
-    assert_eq!(after.local_modes, screen.before.local_modes);
+    assert_eq!(local_modes(&after), local_modes(&screen.before));
 }
 
 #[test]

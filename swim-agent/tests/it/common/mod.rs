@@ -1,14 +1,20 @@
 //! Real `swim` processes, and functions that wait for them.
 #![allow(dead_code, reason = "each test file uses a part of this")]
 
+mod paths;
+mod ports;
+#[cfg(unix)]
+pub(crate) mod process_table;
+mod programs;
+#[cfg(unix)]
+mod shell;
 pub(crate) mod skip;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
-use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -16,6 +22,10 @@ use std::time::{Duration, Instant};
 #[cfg(unix)]
 use rustix::process::{Pid, Signal};
 use serde_json::{Value, json};
+
+#[cfg(unix)]
+pub(crate) use self::shell::*;
+pub(crate) use self::{paths::*, ports::*, programs::*};
 
 /// Timeout of every wait, far longer than anything takes on an idle machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,62 +41,16 @@ pub(crate) const KILLED_IS_SILENT: &str = "--crash-evidence=false";
 
 /// Returns the flags of a configuration file with [`LONG_SUSPICIONS`].
 pub(crate) fn long_suspicions() -> [&'static str; 2] {
-    static PATH: LazyLock<String> = LazyLock::new(|| file("long-suspicions.toml", LONG_SUSPICIONS));
+    static PATH: LazyLock<String> = LazyLock::new(|| {
+        // With nextest, each test is a process, and would empty the file that another one reads.
+        file(&format!("long-suspicions-{}.toml", std::process::id()), LONG_SUSPICIONS)
+    });
     ["--config", &PATH]
 }
 
-/// Returns an empty directory. No two tests may use the same name.
-pub(crate) fn directory(name: &str) -> PathBuf {
-    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
-    // The directory exists only if the test ran before.
-    let _ = std::fs::remove_dir_all(&path);
-    std::fs::create_dir_all(&path).expect("a directory");
-    path
-}
-
-/// Returns a path without a file, also as text. No two tests may use the same name.
-pub(crate) fn unused_path(name: &str) -> (PathBuf, String) {
-    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let _ = std::fs::remove_file(&path);
-    let text = path.to_str().expect("its path is text").to_owned();
-    (path, text)
-}
-
-/// Returns an unused path that is short enough for a socket, and the value of `--http-addr` for it.
-pub(crate) fn socket_path() -> (tempfile::TempPath, String) {
-    let path = tempfile::Builder::new().make(|_| Ok(())).expect("a path").into_temp_path();
-    let address = format!("unix:{}", path.display());
-    (path, address)
-}
-
-/// Returns the command under test without environment variables that would change its behaviour.
-pub(crate) fn swim(args: &[&str]) -> Command {
-    #[cfg(unix)]
-    allow_many_sockets();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_swim"));
-    without_settings(&mut command).args(args).stdin(Stdio::null());
-    // With this, glibc asks no DNS server for the names that a test expects to be unknown.
-    command.env("RES_OPTIONS", "attempts:0");
-    command
-}
-
-/// Raises this process's limit of open files. Some tests hold more sockets than the 256 of macOS.
-#[cfg(unix)]
-fn allow_many_sockets() {
-    use rustix::process::{Resource, getrlimit, setrlimit};
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.current.map(|it| it.max(limit.maximum.unwrap_or(u64::MAX).min(4_096)));
-    setrlimit(Resource::Nofile, limit).expect("it is within the hard limit");
-}
-
-/// Removes the variables that `swim` reads.
-pub(crate) fn without_settings(command: &mut Command) -> &mut Command {
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("SWIM_") || name == "CLICOLOR_FORCE" {
-            command.env_remove(name);
-        }
-    }
-    command
+/// Returns a handler for a configuration file. `settings` are its further lines.
+pub(crate) fn handler_table(command: &str, settings: &str) -> String {
+    format!("[[event_handlers]]\ncommand = {}\n{settings}\n", toml_string(command))
 }
 
 /// Runs the command to its end.
@@ -102,7 +66,7 @@ pub(crate) fn failing_output() -> std::os::fd::OwnedFd {
 
 /// Makes a named pipe, whose readers and writers wait for each other.
 pub(crate) fn make_pipe(path: &std::path::Path) {
-    let made = Command::new("mkfifo").args(["-m", "600"]).arg(path).status();
+    let made = program("mkfifo").args(["-m", "600"]).arg(path).status();
     assert!(made.expect("mkfifo").success());
 }
 
@@ -155,12 +119,6 @@ pub(crate) fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) ->
 /// Waits until `is_so` returns true.
 pub(crate) fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     eventually(what, || is_so().then_some(()));
-}
-
-/// Returns a shell command that waits for a condition, or until the test's process has ended.
-pub(crate) fn shell_until(condition: &str) -> String {
-    let test = std::process::id();
-    format!("until {condition}; do kill -0 {test} || exit; sleep 0.05; done")
 }
 
 /// Process that is killed by its ID on drop.
@@ -290,7 +248,9 @@ impl Agent {
     }
 
     /// Starts an agent with this command and waits for its banner.
-    pub(crate) fn of(name: &str, command: Command) -> Self {
+    pub(crate) fn of(name: &str, mut command: Command) -> Self {
+        // A handler must outlast the waits of its test. The flag overrides this.
+        command.env("SWIM_EVENT_HANDLER_TIMEOUT", "10m");
         let mut process = Process::start(command);
         let banner = eventually(&format!("{name} is up"), || {
             assert!(process.is_running(), "{name} ended: {}", process.stderr());
@@ -419,41 +379,6 @@ fn address(banner: &str, key: &str) -> SocketAddr {
     let value = banner.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(": "));
     let value = value.unwrap_or_else(|| panic!("no {key} in the banner:\n{banner}"));
     value.parse().unwrap_or_else(|_| panic!("{key} is {value}"))
-}
-
-/// Writes a file for one test and returns its path.
-pub(crate) fn file(name: &str, text: &str) -> String {
-    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
-    std::fs::write(&path, text).expect("the file can be written");
-    path.to_str().expect("its path is text").to_owned()
-}
-
-/// Like [`file`], for a file that only its owner may read.
-#[cfg(unix)]
-pub(crate) fn private_file(name: &str, text: &str) -> String {
-    use std::os::unix::fs::PermissionsExt;
-    let path = file(name, text);
-    std::fs::set_permissions(&path, PermissionsExt::from_mode(0o600)).expect("it is our file");
-    path
-}
-
-/// Returns a port on 127.0.0.1 that is free for UDP and TCP, and that no other test gets. It lies
-/// below the ports that systems assign on their own, so no connection takes it in the meantime.
-pub(crate) fn free_port() -> u16 {
-    static ASKED: AtomicU16 = AtomicU16::new(0);
-    // Test processes that run side by side mostly begin far apart.
-    let first = (std::process::id() % 10_000 * 101 % 10_000) as u16;
-    let is_free = |port: &u16| {
-        let address = ("127.0.0.1", *port);
-        let is_bound =
-            TcpListener::bind(address).is_ok_and(|_tcp| UdpSocket::bind(address).is_ok());
-        // A process that another test starts meanwhile has copies of both sockets until its `exec`.
-        is_bound && (cfg!(windows) || TcpStream::connect(address).is_err())
-    };
-    std::iter::repeat_with(|| 20_000 + (first + ASKED.fetch_add(1, Ordering::Relaxed)) % 10_000)
-        .take(1000)
-        .find(is_free)
-        .expect("a port is free")
 }
 
 /// Sends datagrams that are no packets to an agent, in batches that fit into its socket's buffer.
