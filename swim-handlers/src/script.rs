@@ -119,6 +119,8 @@ fn is_executable(_: &Path) -> bool {
 
 #[cfg(all(test, unix))]
 mod tests {
+    use std::os::fd::AsRawFd as _;
+
     use super::*;
     use crate::filter::handler;
 
@@ -143,9 +145,11 @@ mod tests {
     #[test]
     fn script_saved_on_windows_gets_a_warning() {
         let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
-        let handler = handler(&format!("sh {}", path.display())).unwrap();
         for (text, is_wrong) in [("#!/bin/sh\r\ntrue\r\n", true), ("#!/bin/sh\ntrue\n", false)] {
             std::fs::write(&path, text).unwrap();
+            // Only a path that needs no quotes is inspected, and `TMPDIR` may have a space.
+            let script = File::open(&path).unwrap();
+            let handler = handler(&format!("sh /dev/fd/{}", script.as_raw_fd())).unwrap();
             assert_eq!(warning(&handler).is_some_and(|it| it.contains("line ends")), is_wrong);
         }
     }

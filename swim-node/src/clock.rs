@@ -113,7 +113,9 @@ impl fmt::Debug for Moment {
 #[cfg(test)]
 impl NodeClock {
     pub(crate) fn for_tests() -> Self {
-        Self::new(Instant::now(), SystemTime::now(), HostClocks::default())
+        // Tests compute earlier times, and on Windows no `Instant` lies before the boot.
+        let start = Instant::now() + Duration::from_secs(365 * 24 * 3_600);
+        Self::new(start, SystemTime::now(), HostClocks::default())
     }
 
     pub(crate) fn advance(&self, time: Duration) {

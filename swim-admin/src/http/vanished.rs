@@ -202,7 +202,10 @@ mod tests {
         let (stream, _) = listener.accept().await.unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;
         let Ok(state) = ask_kernel(&stream) else {
-            eprintln!("SKIPPED: this machine has no sock_diag");
+            // The test harness would hide the output of `eprintln!`.
+            let test = std::thread::current();
+            let line = format!("SKIPPED: {}: there is no sock_diag\n", test.name().unwrap());
+            io::Write::write_all(&mut io::stderr(), line.as_bytes()).unwrap();
             return assert_ne!(std::env::var("SWIM_REQUIRE").as_deref(), Ok("1"));
         };
         assert!(state.last_ack_ms >= 30 && !state.has_vanished(), "{state:?}");

@@ -104,22 +104,7 @@ mod tests {
 
     /// Returns true in a network namespace. Elsewhere, runs the calling test again in a new one.
     fn enter_own_network() -> bool {
-        if std::env::var_os("SWIM_OWN_NETWORK").is_some() {
-            return true;
-        }
-        let run = |command: &[&str]| {
-            Command::new("unshare").arg("-rn").args(command).env("SWIM_OWN_NETWORK", "1").output()
-        };
-        if !run(&["ip", "link", "set", "lo", "up"]).is_ok_and(|done| done.status.success()) {
-            eprintln!("SKIPPED: this machine allows no network namespace");
-            assert_ne!(std::env::var("SWIM_REQUIRE").as_deref(), Ok("1"));
-            return false;
-        }
-        let (program, test) = (std::env::current_exe().unwrap(), std::thread::current());
-        let done = run(&[program.to_str().unwrap(), "--exact", test.name().unwrap()]).unwrap();
-        let output = String::from_utf8_lossy(&done.stdout);
-        assert!(done.status.success() && output.contains("1 passed"), "{output}");
-        false
+        crate::namespace::enter("--net", "/".as_ref(), "ip -batch /dev/null")
     }
 
     #[tokio::test]
@@ -131,7 +116,7 @@ mod tests {
         changes.next().await;
         // The first script overflows the buffer of the socket.
         for script in [
-            "seq -f 'address add 10.0.0.%g/32 dev lo' 100 | ip -batch -",
+            "printf 'address add 10.0.0.%s/32 dev lo\\n' $(seq 100) | ip -batch -",
             "ip address delete 10.0.0.1/32 dev lo",
             "ip link set lo up",
         ] {

@@ -170,8 +170,8 @@ mod tests {
     #[tokio::test]
     async fn stream_binds_only_to_select_the_source() {
         assert!(!is_bound("127.0.0.1:0", "127.0.0.1:9"));
-        if std::net::UdpSocket::bind("127.71.8.2:0").is_err() {
-            return println!("SKIPPED: the rest needs the many loopback addresses of Linux");
+        if !crate::skip::has_loopback_hosts() {
+            return;
         }
         assert!(!is_bound("127.0.0.1:0", "127.71.8.1:9"));
         assert!(is_bound("127.71.8.2:0", "127.71.8.1:9"));

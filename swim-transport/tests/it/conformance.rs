@@ -8,7 +8,7 @@ use swim_transport::{
 };
 use tokio::io::BufWriter;
 
-use crate::has_ipv6;
+use crate::skip::has_ipv6;
 
 const V4: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const V6: SocketAddr = SocketAddr::new(std::net::IpAddr::V6(Ipv6Addr::LOCALHOST), 0);

@@ -3,14 +3,14 @@
 use std::error::Error;
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use swim_transport::{BindError, NetTransport, Protocol, Transport};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::{has_ipv6, has_loopback_hosts};
+use crate::skip::{has_ipv6, has_loopback_hosts};
 
 /// Timeout of every wait. It is long enough for slow shared machines.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -26,14 +26,15 @@ fn bind(text: &str) -> NetTransport {
 /// Returns a port that is free for both protocols, and that no other test gets. It lies below the
 /// ports that systems assign on their own.
 fn free_port() -> SocketAddr {
-    static ASKED: AtomicU32 = AtomicU32::new(0);
-    // Test processes that run side by side mostly begin far apart.
-    let first = std::process::id() % 10_000 * 101;
-    let next = || 20_000 + (first + ASKED.fetch_add(1, Ordering::Relaxed)) % 10_000;
-    std::iter::repeat_with(|| addr(&format!("127.0.0.1:{}", next())))
-        .take(1000)
-        .find(|address| NetTransport::bind(*address).is_ok())
-        .expect("a port is free")
+    // A socket on the port below reserves it, also against the tests of other processes.
+    static RESERVATIONS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
+    let reserve = |port: u16| {
+        let reservation = UdpSocket::bind(("127.0.0.1", port - 1)).ok()?;
+        RESERVATIONS.lock().expect("no test has panicked here").push(reservation);
+        let address = SocketAddr::from(([127, 0, 0, 1], port));
+        NetTransport::bind(address).is_ok().then_some(address)
+    };
+    (30_001..31_000).step_by(2).find_map(reserve).expect("a port is free")
 }
 
 async fn within<F: Future>(future: F) -> F::Output {

@@ -1,5 +1,6 @@
 //! Tests of whole screens, drawn into a buffer.
 
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use ratatui::Terminal;
@@ -40,10 +41,12 @@ fn details(name: &str) -> MemberDetailBody {
     serde_json::from_value(details).unwrap()
 }
 
+/// The time of each screen. It lies ahead, because on Windows no `Instant` lies before the boot.
+static NOW: LazyLock<Instant> = LazyLock::new(|| Instant::now() + Duration::from_secs(3_600));
+
 fn buffer(state: &mut TopState, (width, height): (u16, u16), theme: &Theme) -> Buffer {
     let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
-    let now = Instant::now();
-    terminal.draw(|frame| draw_screen(frame, state, theme, now)).unwrap();
+    terminal.draw(|frame| draw_screen(frame, state, theme, *NOW)).unwrap();
     terminal.backend().buffer().clone()
 }
 
@@ -142,7 +145,7 @@ fn unready_agent_shows_its_reason() {
 fn lost_agent_is_not_shown_as_ok() {
     let mut state = four_members();
     state.on_answer(untroubled_info(), members(&[]));
-    state.on_error("refused".to_owned(), Instant::now());
+    state.on_error("refused".to_owned(), *NOW);
     assert!(!screen(&mut state, (80, 10)).concat().contains("OK"));
 }
 
@@ -150,7 +153,7 @@ fn lost_agent_is_not_shown_as_ok() {
 fn panes_fit_every_screen_size() {
     let mut state = four_members();
     state.on_event(event("2026-11-24T12:00:00.123Z", "died", "n1  127.0.0.1:1"));
-    state.on_error("refused".to_owned(), Instant::now());
+    state.on_error("refused".to_owned(), *NOW);
     state.on_instances(&[instance("db", "n1", "passing"), instance("web", "n2", "critical")]);
     for key in [
         Action::Filter,
@@ -233,7 +236,7 @@ fn control_characters_are_escaped_in_every_pane() {
     let mut state = TopState::new("unix:/a\x1b[2J".to_owned());
     let name = "\u{1b}[2J\u{202e}x\n";
     state.on_answer(info(1, 0), members(&[(name, "al\rive")]));
-    state.on_error("\u{7}why".to_owned(), Instant::now());
+    state.on_error("\u{7}why".to_owned(), *NOW);
     for (key, place) in [(Action::Accept, 5), (Action::Open, 4)] {
         state.on_action(key);
         let shown = screen(&mut state, (140, 20));
@@ -246,7 +249,7 @@ fn control_characters_are_escaped_in_every_pane() {
 #[test]
 fn outage_of_the_agent_is_shown() {
     let mut state = four_members();
-    let start = Instant::now().checked_sub(Duration::from_secs(75)).unwrap();
+    let start = *NOW - Duration::from_secs(75);
     state.on_error("Connection refused".to_owned(), start);
     let expected = "no answer from 127.0.0.1:7373 for 1m 15s, trying again: Connection refused";
     assert_eq!(screen(&mut state, (100, 10))[0], expected);

@@ -2,11 +2,11 @@
 #![cfg(feature = "dns")]
 
 use std::net::IpAddr;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::support::dns::Dns;
-use crate::support::skip::{has_loopback_hosts, skipped};
+use crate::support::namespace;
+use crate::support::skip::has_loopback_hosts;
 use swim_cluster::{Node, NodeBuilder, SpawnError};
 use swim_core::{MemberState, Options};
 
@@ -149,37 +149,17 @@ async fn isolated_agent_finds_moved_seed_soon() {
 }
 
 /// Returns true in a process with the search domain `lab.test` and a hosts file of its own. At
-/// first, the test `name` starts itself again as such a process.
-fn has_own_files(name: &str) -> bool {
-    if std::env::var_os("SWIM_OWN_FILES").is_some() {
-        return true;
-    }
-    let directory = std::path::Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let files = [
+/// first, the test starts itself again as such a process.
+fn enter_own_files() -> bool {
+    let folder = tempfile::tempdir().expect("a folder");
+    for (file, text) in [
         ("resolv.conf", "search lab.test\nnameserver 127.0.0.1\noptions ndots:5\n"),
         ("hosts", "127.0.0.1 localhost listed.test\n127.0.0.9 both.test\n"),
-    ];
-    let mut mounts = "true".to_owned();
-    for (file, text) in files {
-        let path = directory.join(format!("{name}-{file}"));
-        std::fs::write(&path, text).expect("the file can be written");
-        mounts.push_str(&format!(" && mount --bind '{}' /etc/{file}", path.display()));
+    ] {
+        std::fs::write(folder.path().join(file), text).expect("the file can be written");
     }
-    let run = |script: &str| {
-        let mut command = Command::new("unshare");
-        command.args(["-rm", "sh", "-c", script]).env("SWIM_OWN_FILES", "1");
-        command.output()
-    };
-    if !run(&mounts).is_ok_and(|done| done.status.success()) {
-        skipped("this machine allows no mounts in a namespace");
-        return false;
-    }
-    let program = std::env::current_exe().expect("the path of this program");
-    let script = format!("{mounts} && exec '{}' --exact joining::dns::{name}", program.display());
-    let done = run(&script).expect("it starts again");
-    let output = String::from_utf8_lossy(&done.stdout);
-    assert!(done.status.success() && output.contains("1 passed"), "{output}");
-    false
+    let mounts = "mount --bind resolv.conf /etc/resolv.conf && mount --bind hosts /etc/hosts";
+    namespace::enter("--mount", folder.path(), mounts)
 }
 
 /// Checks that an agent joins another one through this host name.
@@ -196,7 +176,7 @@ async fn check_host(name: &str, dns: Option<&Dns>) {
 
 #[tokio::test]
 async fn search_domain_completes_short_names() {
-    if has_own_files("search_domain_completes_short_names") {
+    if enter_own_files() {
         let dns = Dns::start();
         dns.hosts("db.lab.test.", ips(&["127.0.0.1"]));
         check_host("db", Some(&dns)).await;
@@ -208,7 +188,7 @@ async fn search_domain_completes_short_names() {
 
 #[tokio::test]
 async fn dns_server_precedes_hosts_file() {
-    if has_own_files("dns_server_precedes_hosts_file") {
+    if enter_own_files() {
         let dns = Dns::start();
         dns.hosts("both.test.", ips(&["127.0.0.1"]));
         check_host("both.test", Some(&dns)).await;
@@ -220,7 +200,7 @@ async fn dns_server_precedes_hosts_file() {
 
 #[tokio::test]
 async fn host_names_may_end_with_a_dot() {
-    if has_own_files("host_names_may_end_with_a_dot") {
+    if enter_own_files() {
         check_host("localhost.", None).await;
         check_host("listed.test.", None).await;
         let dns = Dns::start();

@@ -10,8 +10,8 @@ pub(crate) fn skipped(why: &str) {
     assert!(!required, "skipped, and SWIM_REQUIRE=1: {why}");
     let thread = std::thread::current();
     let test = thread.name().unwrap_or("a test");
-    // Standard error may be closed.
-    let _ = writeln!(std::io::stderr(), "SKIPPED: {test}: {why}");
+    // One write keeps the line whole for CI, which reads it. Standard error may be closed.
+    let _ = std::io::stderr().write_all(format!("SKIPPED: {test}: {why}\n").as_bytes());
 }
 
 /// Returns whether all of 127.0.0.0/8 is local, so that each address can stand for a host. macOS
