@@ -60,4 +60,9 @@ install_tools() {
 program_of_checkout() { python3 -c 'from lib import cargo; print(cargo.program_of_checkout())'; }
 
 # Runs a command in a network namespace that has only loopback.
-isolated() { unshare --map-root-user --net sh -c 'ip link set lo up && exec "$@"' sh "$@"; }
+isolated() {
+  local flags=(--net)
+  # Root needs no user namespace, and could not enter the folders of other users there.
+  unshare --net true 2> /dev/null || flags+=(--map-root-user)
+  unshare "${flags[@]}" sh -c 'ip link set lo up && exec "$@"' sh "$@"
+}

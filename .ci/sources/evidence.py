@@ -43,7 +43,7 @@ FUNCTION = re.compile(r"((?:^ *(?:#\[|//).*\n)+) *(?:async )?fn (\w+)", re.MULTI
 def commands(root: Path, text: str) -> Iterator[str]:
     """Yields the unindented commands of a text, and those of the shell scripts that they call."""
     for line in re.findall(r"(?m)^[\w.].*", text.replace("\\\n", "")):
-        command = re.sub(r"^((\w+=[^\s{(]*|exec|judged|\S*python3) )*", "", line)
+        command = re.sub(r"^((\w+=[^\s{(]*|exec|judged|\S*as-user|\S*python3) )*", "", line)
         yield command
         if command.startswith(".ci/"):
             script = (root / command.split()[0]).read_text()

@@ -27,6 +27,7 @@ RUN_BY = {
     "cargo test --workspace --exclude=a": {"tool"},
     "cargo test --workspace --config only.toml": {"tool"},
     "cargo test --package={a,b} --test it": {"tool"},
+    ".ci/agents/as-user cargo test": {"quick", "src/used.rs"},
     "cargo test --doc": set(),
     "cargo test --no-run": set(),
     "cargo test --lib filter": set(),

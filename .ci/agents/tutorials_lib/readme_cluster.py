@@ -37,13 +37,24 @@ def type_command(line: int, command: str, shown: str) -> Commands:
     return Commands(line, command, shown)
 
 
-def parse(markdown: str) -> list[Step]:
-    """Returns the steps in the order of the page, and a last one that stops the agents."""
+def find_blocks(markdown: str) -> list[re.Match[str]]:
+    """Returns the block that starts the agents, and the one that uses them."""
     section = SECTION.search(markdown)
     blocks = list(BLOCK.finditer(markdown, *section.span())) if section else []
     if [block[1] for block in blocks] != ["sh", "console"] or not blocks[1][2].startswith("$ "):
         raise TutorialError('"Run a cluster" needs an sh block, and a console block with prompts')
-    agents, console = blocks
+    return blocks
+
+
+def agent_commands(markdown: str) -> list[list[str]]:
+    """Returns the words of each command that starts an agent."""
+    agents, _ = find_blocks(markdown)
+    return [shlex.split(it.replace("\\\n", "")) for it in AGENT.findall(agents[2])]
+
+
+def parse(markdown: str) -> list[Step]:
+    """Returns the steps in the order of the page, and a last one that stops the agents."""
+    agents, console = find_blocks(markdown)
 
     def line(position: int) -> int:
         return markdown.count("\n", 0, position) + 1
