@@ -43,6 +43,24 @@ jobs:
           fetch-depth: 0
       # The counts of instructions and the lints are those of this compiler.
       - run: rustup default 1.95.0 && rustup component add clippy rustfmt
+      # Keeps Cargo's downloads and the built dependencies. A tag's cache would never be read.
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ matrix.stage }}
+          save-if: ${{ github.ref == 'refs/heads/main' }}
+      # Caches are saved in reverse order, and the one above deletes these files from `target`.
+      - if: contains(fromJSON('["faults", "compatibility", "host"]'), matrix.stage)
+        uses: actions/cache@v4
+        with:
+          path: |
+            target/released/*/swim
+            target/released/*/shout
+          key: released-${{ hashFiles('.ci/lib/*.py', 'Cargo.lock', 'swim-quic/examples/shout.rs') }}
+      - if: matrix.stage == 'api' || matrix.stage == 'older-releases'
+        uses: actions/cache@v4
+        with:
+          path: ~/.cache/swim-ci
+          key: semver-checks-${{ hashFiles('.ci/api/public_api_lib/semver_checks.py') }}
       - if: matrix.stage == 'packages'
         run: |
           sudo apt-get update && sudo apt-get install --yes musl-tools
@@ -51,10 +69,18 @@ jobs:
         run: |
           sudo apt-get update
           sudo apt-get install --yes debian-archive-keyring qemu-system-x86
+      - if: matrix.stage == 'foreign-tests'
+        run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      # The home folder has mode 750. Nomad runs in a user namespace, where root cannot enter it.
+      - run: chmod o+x "$HOME"
       # As root, the checks can install their tools and make network namespaces.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run "$STAGE"
         env:
           STAGE: ${{ matrix.stage }}
+      - name: Let the caches read the files of root
+        run: |
+          mkdir -p ~/.cache
+          sudo chown -R "$USER" ~/.cargo ~/.cache target

@@ -15,10 +15,17 @@ jobs:
       matrix:
         os: [ubuntu-24.04, macos-15, windows-2025]
     runs-on: ${{ matrix.os }}
+    # The other systems are not supported: their jobs show a failure, but the workflow passes.
+    continue-on-error: ${{ !startsWith(matrix.os, 'ubuntu') }}
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
       - run: rustup default stable
+      - uses: Swatinem/rust-cache@v2
+        with:
+          cache-on-failure: true
+          save-if: ${{ github.ref == 'refs/heads/main' }}
+      - run: cargo run --locked --example cluster
       - run: cargo test --locked --no-fail-fast
 
   stages:
