@@ -189,7 +189,7 @@ fn changed_handler_waits_for_its_running_command() {
         hangup(&agent);
         agent.ok(&["kv", "set", "k2", "v"]);
         // A command that did not wait would begin before this one ends.
-        agent.ok(&["query", "q"]);
+        agent.ok(&["query", "q", "--timeout=1m"]);
         fs::write(go, "").unwrap();
         until("both have ended", || read(&log).lines().count() >= 4);
         assert_eq!(read(&log), "begin\nend\nbegin\nend\n", "{change}");

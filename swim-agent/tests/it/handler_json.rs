@@ -44,10 +44,10 @@ fn handlers_get_the_objects_of_the_streams() {
         let input = fs::File::open(&bytes).unwrap();
         agent.command(args).arg("-").stdin(input).output().unwrap();
     };
-    for command in ["event", "query"] {
-        a.run(&[command, "name", "t\u{e9}xt\n"]);
+    for command in [&["event", "name"][..], &["query", "--timeout=1m", "name"]] {
+        a.run(&[command, &["t\u{e9}xt\n"]].concat());
         compare("payload", "t\u{e9}xt\n".into());
-        send_bytes(&a, &[command, "name"]);
+        send_bytes(&a, command);
         compare("payload_base64", "/wA=".into());
     }
     b.ok(&["kv", "set", "key", "text"]);

@@ -9,8 +9,8 @@ use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 
 use crate::common::{
-    Agent, Process, TIMEOUT, assert_fails, eventually, make_pipe, run, socket_path, stderr, swim,
-    swim_in_shell, until, unused_path,
+    Agent, Process, TIMEOUT, assert_fails, eventually, make_pipe, permitted_files, run,
+    socket_path, stderr, swim, swim_in_shell, until, unused_path,
 };
 use rustix::process::Signal;
 
@@ -243,8 +243,9 @@ fn burst_of_filters_uses_few_threads() {
 
 #[test]
 fn agent_raises_a_low_limit_of_open_files() {
-    let script = "ulimit -S -n 256 && ulimit -H -n 2000 && exec \"$@\"";
-    let mut shell = swim_in_shell(script);
+    let hard = permitted_files(2_000).to_string();
+    let mut shell =
+        swim_in_shell(&format!("ulimit -S -n 256 && ulimit -H -n {hard} && exec \"$@\""));
     shell.args(QUIET).args(["--http-addr=127.0.0.1:0", "--event-handler=query:files=ulimit -n"]);
     let agent = Agent::of("a", shell);
     let answer = agent.ok(&["query", "files", "--timeout", "60s"]);
@@ -254,15 +255,14 @@ fn agent_raises_a_low_limit_of_open_files() {
         let path = format!("/proc/{}/limits", agent.process.pid().as_raw_nonzero());
         let limits = fs::read_to_string(path).unwrap();
         let files = limits.lines().find(|line| line.starts_with("Max open files")).unwrap();
-        assert_eq!(files.matches("2000").count(), 2, "{files}");
+        assert_eq!(files.matches(&hard).count(), 2, "{files}");
     }
 }
 
 #[cfg(target_os = "linux")]
 #[test]
 fn low_limit_of_files_shrinks_the_stream_queue() {
-    let script = "ulimit -n 1024 && exec \"$@\"";
-    let mut shell = swim_in_shell(script);
+    let mut shell = swim_in_shell(&format!("ulimit -n {} && exec \"$@\"", permitted_files(1_024)));
     shell.args(QUIET).args(["--http-addr=127.0.0.1:0", "--unknown-peer-streams=0"]);
     let agent = Agent::of("a", shell);
     let folder = format!("/proc/{}/fd", agent.process.pid().as_raw_nonzero());

@@ -248,9 +248,7 @@ impl Agent {
     }
 
     /// Starts an agent with this command and waits for its banner.
-    pub(crate) fn of(name: &str, mut command: Command) -> Self {
-        // A handler must outlast the waits of its test. The flag overrides this.
-        command.env("SWIM_EVENT_HANDLER_TIMEOUT", "10m");
+    pub(crate) fn of(name: &str, command: Command) -> Self {
         let mut process = Process::start(command);
         let banner = eventually(&format!("{name} is up"), || {
             assert!(process.is_running(), "{name} ended: {}", process.stderr());

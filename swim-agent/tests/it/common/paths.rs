@@ -61,7 +61,7 @@ pub(crate) fn socket_path() -> (tempfile::TempPath, String) {
     (path.into_temp_path(), address)
 }
 
-/// Prefers `/tmp`, because `TMPDIR` can be private, or longer than the 103 bytes of a socket's path.
+/// Prefers `/tmp`, because `TMPDIR` can be private, or too long for a socket's path.
 fn short_folder() -> PathBuf {
     let is_writable = tempfile::tempfile_in("/tmp").is_ok();
     if is_writable { "/tmp".into() } else { std::env::temp_dir() }

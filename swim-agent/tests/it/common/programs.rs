@@ -10,10 +10,9 @@ use super::skip::skipped;
 /// The program under test.
 pub(crate) const SWIM: &str = env!("CARGO_BIN_EXE_swim");
 
-/// The beginnings of the names of inherited variables: those of the loader, of tools for coverage,
-/// of temporary files, and those without which Windows runs nothing.
-const INHERITED: [&str; 8] =
-    ["LD_", "DYLD_", "LLVM_PROFILE_FILE", "TMP", "TEMP", "SYSTEMROOT", "COMSPEC", "PATHEXT"];
+/// The variables for temporary files and for coverage, and those that Windows needs.
+const INHERITED: [&str; 7] =
+    ["TMPDIR", "TMP", "TEMP", "LLVM_PROFILE_FILE", "SYSTEMROOT", "COMSPEC", "PATHEXT"];
 
 /// Returns a command without input, and with only the variables that any program needs.
 pub(crate) fn program(name: impl AsRef<OsStr>) -> Command {
@@ -21,7 +20,8 @@ pub(crate) fn program(name: impl AsRef<OsStr>) -> Command {
     allow_many_sockets();
     let inherited = env::vars_os().filter(|(name, _)| {
         let name = name.to_string_lossy().to_uppercase();
-        INHERITED.iter().any(|start| name.starts_with(start))
+        let is_for_loader = name.starts_with("LD_") || name.starts_with("DYLD_");
+        is_for_loader || INHERITED.contains(&name.as_str())
     });
     #[expect(clippy::disallowed_methods, reason = "this is the replacement")]
     let mut command = Command::new(name);
@@ -30,6 +30,8 @@ pub(crate) fn program(name: impl AsRef<OsStr>) -> Command {
     command.env("RES_OPTIONS", "attempts:0");
     // The user's own agent may listen on the default address.
     command.env("SWIM_HTTP_ADDR", "127.0.0.1:1");
+    // A handler must outlast the waits of its test. The flag overrides this.
+    command.env("SWIM_EVENT_HANDLER_TIMEOUT", "10m");
     command
 }
 
@@ -81,11 +83,18 @@ fn search_path() -> OsString {
     env::join_paths(folders).unwrap_or(path)
 }
 
+/// Returns this number of open files, or the user's hard limit if that is lower.
+#[cfg(unix)]
+pub(crate) fn permitted_files(wanted: u64) -> u64 {
+    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
+    limit.maximum.map_or(wanted, |hard| hard.min(wanted))
+}
+
 /// Raises this process's limit of open files. Some tests hold more sockets than the 256 of macOS.
 #[cfg(unix)]
 fn allow_many_sockets() {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.current.map(|it| it.max(limit.maximum.unwrap_or(u64::MAX).min(4_096)));
+    limit.current = limit.current.map(|it| it.max(permitted_files(4_096)));
     setrlimit(Resource::Nofile, limit).expect("it is within the hard limit");
 }

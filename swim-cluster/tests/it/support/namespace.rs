@@ -9,7 +9,7 @@ use super::skip::skipped;
 const INSIDE: &str = "SWIM_TEST_NAMESPACE";
 
 /// Returns true inside of the namespace. Outside, runs the calling test again in a new one, or
-/// reports it as skipped. `kind` is a flag of `unshare`. The script `setup` runs first, in `folder`.
+/// reports it as skipped. `kind` is a flag of `unshare`. `setup` runs first, in `folder`.
 pub(crate) fn enter(kind: &str, folder: &Path, setup: &str) -> bool {
     if env::var_os(INSIDE).is_some() {
         return true;
