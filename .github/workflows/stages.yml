@@ -80,6 +80,7 @@ jobs:
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run "$STAGE"
         env:
           STAGE: ${{ matrix.stage }}
+          SWIM_REQUIRE: ${{ matrix.stage == 'test' && '1' || '0' }}
       - name: Let the caches read the files of root
         run: |
           mkdir -p ~/.cache
