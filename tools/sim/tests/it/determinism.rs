@@ -56,6 +56,7 @@ impl Observer<WholeNode> for SentBytes {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn whole_nodes_repeat_each_byte() {
     let history = |seed| {
         let make = |member, boot, seed| WholeNode::new(&Options::lan(), member, boot, seed);

@@ -71,6 +71,7 @@ fn events_reach_all_members_once_and_in_order() {
 
 /// The probe rings are alike, because all nodes learned of the others in the same order.
 #[test]
+#[ignore = "needs --release"]
 fn many_events_spread_fast_despite_equal_probe_rings() {
     let (length, limit) = (secs(5), secs(60));
     let events = Events { nodes: 300, network: network(), count: 50, length, bytes: 64, limit };
@@ -94,6 +95,7 @@ fn busy_seed_serves_joins_one_by_one() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn slow_seed_shares_a_mass_join() {
     let per_packet = Duration::from_millis(1);
     let seed_cpu = Some(Cpu { per_packet, per_kilobyte: 2 * per_packet });

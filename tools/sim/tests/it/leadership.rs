@@ -22,6 +22,7 @@ fn runs(hits_leader: bool) -> impl Iterator<Item = (Outage, String, LeadershipOu
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn faults_of_followers_do_not_touch_the_lead() {
     for (_, context, run) in runs(false) {
         assert!(run.without.iter().chain(&run.with_two).all(|&time| time == 0.0), "{context}");
@@ -29,6 +30,7 @@ fn faults_of_followers_do_not_touch_the_lead() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn successor_leads_soon_after_the_first_verdict() {
     for (outage, context, run) in runs(true) {
         assert!(run.after_verdict.len() > 5, "{context}");

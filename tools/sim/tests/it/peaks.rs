@@ -12,6 +12,7 @@ fn peak(nodes: u32, incident: Incident) -> PeakOutcome {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn silent_host_gets_few_packets_besides_last_pings() {
     for nodes in [15, 100, 200, 600] {
         let run = peak(nodes, Incident::Silence(1));
@@ -21,6 +22,7 @@ fn silent_host_gets_few_packets_besides_last_pings() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn suspect_refutes_within_a_second_of_its_return() {
     for nodes in [15, 100, 200, 600] {
         let run = peak(nodes, Incident::CutOff(Duration::from_secs(5)));
@@ -29,6 +31,7 @@ fn suspect_refutes_within_a_second_of_its_return() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn one_path_heals_a_split() {
     for (nodes, cut_off, limit) in [(300, 2, 75.0), (40, 20, 130.0)] {
         let experiment = OnePath { nodes, cut_off, network: Network::default() };

@@ -13,6 +13,7 @@ fn quic(nodes: u32) -> Contender {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn handshakes_per_node_grow_logarithmically() {
     let handshakes = |nodes| {
         let (network, within) = (Network::default(), Duration::from_secs(1));
@@ -26,6 +27,7 @@ fn handshakes_per_node_grow_logarithmically() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn updates_spread_nearly_as_with_udp() {
     let experiment = Dissemination { nodes: 200, network: Network::default(), limit: LIMIT };
     let [udp, quic] = ["swim", "swim-quic"].map(|name| {
@@ -36,6 +38,7 @@ fn updates_spread_nearly_as_with_udp() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn pauses_cause_no_death_among_neighbours() {
     let pause = Duration::from_secs(5);
     for disturbance in [Disturbance::Pause(pause), Disturbance::ThirdCutOff(pause)] {

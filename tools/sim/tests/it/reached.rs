@@ -47,6 +47,7 @@ fn slow_members_cause_no_false_deaths() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn pausing_members_cause_no_false_deaths() {
     let held = Held {
         nodes: 128,
@@ -64,6 +65,7 @@ fn pausing_members_cause_no_false_deaths() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn silent_host_is_known_to_all_within_seconds() {
     let crash = Crash { nodes: 100, network: network(), crashed: 1, limit: seconds(60) };
     let runs: Vec<CrashOutcome> = (0..40).map(|seed| swim().run(&crash, seed)).collect();
@@ -74,6 +76,7 @@ fn silent_host_is_known_to_all_within_seconds() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn crash_of_many_is_known_within_30_seconds() {
     let crash = Crash { nodes: 200, network: network(), crashed: 20, limit: seconds(60) };
     let outcome = swim().run(&crash, 1);
@@ -119,6 +122,7 @@ fn join_storm_converges_within_seconds() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn partition_heals_within_seconds() {
     let partition =
         Partition { nodes: 100, network: network(), length: seconds(400), limit: seconds(60) };
@@ -128,6 +132,7 @@ fn partition_heals_within_seconds() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn blocked_udp_causes_no_false_deaths() {
     for (blocked, loss) in [
         (Blocked::Everywhere, 0.0),
@@ -147,6 +152,7 @@ fn blocked_udp_causes_no_false_deaths() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn only_members_with_heavy_loss_are_marked() {
     for fault in [Fault::EgressLoss, Fault::IngressLoss, Fault::PeriodicIsolation] {
         let rapid =

@@ -37,6 +37,7 @@ fn throttled(millis: u64) -> Machines {
 
 /// `send_missed_crash`
 #[test]
+#[ignore = "needs --release"]
 fn no_member_waits_the_pause_for_a_crash() {
     let experiment =
         Verdicts { nodes: 100, network: lossy(0.2), disturbance: Disturbance::Crash(1) };
@@ -46,6 +47,7 @@ fn no_member_waits_the_pause_for_a_crash() {
 
 /// `ping_again_by_stream`
 #[test]
+#[ignore = "needs --release"]
 fn lossy_streams_cause_few_suspicions() {
     let suspicions: u64 = runs(8, &without_udp(0.2), 1..=6).iter().map(|it| it.suspicions).sum();
     assert!(suspicions < 400, "{suspicions}");
@@ -53,6 +55,7 @@ fn lossy_streams_cause_few_suspicions() {
 
 /// `has_lost_pings`
 #[test]
+#[ignore = "needs --release"]
 fn lossy_datagrams_cause_few_suspicions() {
     let experiment = Loss { nodes: 100, network: lossy(0.2), length: 300 * SECOND };
     let suspicions = runs(100, &experiment, 1..=1)[0].suspicions;
@@ -61,6 +64,7 @@ fn lossy_datagrams_cause_few_suspicions() {
 
 /// `hurry_gossip`
 #[test]
+#[ignore = "needs --release"]
 fn join_without_udp_waits_for_no_round() {
     let seconds: f64 = runs(8, &without_udp(0.0), 1..=20).iter().map(|it| it.join.unwrap()).sum();
     assert!(seconds / 20.0 < 0.7, "{seconds}");
@@ -68,6 +72,7 @@ fn join_without_udp_waits_for_no_round() {
 
 /// The second refutation in `handle_outdated_suspicion`
 #[test]
+#[ignore = "needs --release"]
 fn overloaded_member_is_rarely_reported() {
     let deaths: u64 = runs(16, &throttled(200), 1..=6).iter().map(|it| it.slow_deaths).sum();
     assert!(deaths < 6 * 70, "{deaths}");

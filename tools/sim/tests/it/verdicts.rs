@@ -36,6 +36,7 @@ fn world(seed: u64, nodes: u32) -> World<WholeNode, Oracle> {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn five_silent_seconds_cause_no_death() {
     for nodes in [2, 3, 5, 12, 40] {
         let third = (nodes >= 12).then_some(Disturbance::ThirdCutOff(PAUSE));
@@ -85,6 +86,7 @@ fn member_that_starts_later_follows_the_schedule() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn bridge_reports_no_death_and_nobody_twice() {
     for is_one_way in [false, true] {
         for run in runs(25, Disturbance::Bridge { bridges: 1, is_one_way }, 4) {
@@ -94,6 +96,7 @@ fn bridge_reports_no_death_and_nobody_twice() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn suspicions_find_the_one_bridge() {
     let runs = runs(100, Disturbance::Bridge { bridges: 1, is_one_way: true }, 6);
     assert!(runs.iter().all(|run| run.false_deaths == 0), "{runs:?}");
@@ -115,6 +118,7 @@ fn returning_side_spreads_no_verdict() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn mass_failures_are_known_within_seconds() {
     // Some have lost both watchers, and wait for the tolerated pause.
     assert!(median(12, Disturbance::Crash(9), 5) < 7.0);

@@ -42,6 +42,7 @@ fn streams_to_silent_and_frozen_members_end() {
 }
 
 #[test]
+#[ignore = "needs --release"]
 fn views_agree_after_a_storm() {
     for seed in 0..8 {
         let (mut world, mut storm) = (world(seed, storm::network(), 24), Storm::new(24));
