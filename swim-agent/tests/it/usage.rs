@@ -124,13 +124,15 @@ fn invalid_setting_is_a_usage_error() {
     assert_fails(&refused(&["--name", ""]), 2, "'--name': a name of 0 bytes");
     assert_fails(&refused(&["--cluster", ""]), 2, "'--cluster': cluster name of 0 bytes");
     let file = file("no-directory", "");
-    assert_fails(
-        &refused(&["--data-dir", &file]),
-        1,
-        &format!("{file:?} is a file, not a directory"),
-    );
     let below = format!("{file}/data");
-    assert_fails(&refused(&["--data-dir", &below]), 1, &format!("{below:?}: {file:?} is a file"));
+    // Some versions of Rust escape a quote in a path, but not in a string.
+    let [file_path, below_path] = [&file, &below].map(std::path::Path::new);
+    for (given, error) in [
+        (&file, format!("{file_path:?} is a file, not a directory")),
+        (&below, format!("{below_path:?}: {file_path:?} is a file")),
+    ] {
+        assert_fails(&refused(&["--data-dir", given]), 1, &error);
+    }
     let large = format!("key={}", "v".repeat(600));
     assert_fails(&refused(&["--meta", &large]), 2, "512");
     assert_fails(&refused(&["--advertise", "0.0.0.0:1"]), 2, "0.0.0.0:1");
