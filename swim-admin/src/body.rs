@@ -54,6 +54,7 @@ impl LargeBodies {
 pub(crate) struct RequestBody<T>(pub(crate) T);
 
 /// JSON that may contain a secret. Errors never quote it, because the secret may be in any field.
+#[cfg_attr(not(feature = "seal"), allow(dead_code, reason = "only the routes of keys read it"))]
 pub(crate) struct SecretBody<T>(pub(crate) T);
 
 /// JSON with a payload. The size limit is higher, because escapes can make a payload six times as
