@@ -84,6 +84,17 @@ pub(super) struct Removal {
     pub(super) at: Millis,
 }
 
+/// A cluster of its own at the addresses of some seeds, as in a blue/green swap. It rejects all
+/// agents of the plan, and is not judged.
+#[derive(Debug, Clone)]
+pub(super) struct ForeignCluster {
+    pub(super) members: Vec<(Member, SocketAddr)>,
+    /// Whether its tables have no room. Otherwise it has the same names as the plan's agents.
+    pub(super) is_full: bool,
+    /// It starts, and is out of reach until it has formed.
+    pub(super) forming: Range<Millis>,
+}
+
 #[derive(Debug, Clone, Default)]
 pub(super) struct Plan {
     pub(super) seed: u64,
@@ -98,6 +109,7 @@ pub(super) struct Plan {
     pub(super) cuts: Vec<Cut>,
     pub(super) sleeps: Vec<Sleep>,
     pub(super) removals: Vec<Removal>,
+    pub(super) foreign: Option<ForeignCluster>,
     pub(super) end: Millis,
 }
 
@@ -106,6 +118,7 @@ impl Plan {
     pub(super) fn changes(&self) -> BTreeSet<Millis> {
         let times = self.lives.iter().map(|it| &it.time).chain(self.cuts.iter().map(|it| &it.time));
         let times = times.chain(self.sleeps.iter().map(|it| &it.time));
+        let times = times.chain(self.foreign.iter().map(|it| &it.forming));
         let commands = self.removals.iter().map(|it| it.at);
         times.flat_map(|time| [time.start, time.end]).chain(commands).collect()
     }

@@ -43,6 +43,9 @@ fn steps(plan: &Plan) -> Vec<(Millis, String)> {
         lines.push((sleep.time.start, format!("host {} sleeps: {:?}", sleep.host, sleep.kind)));
         lines.push((sleep.time.end, format!("host {} wakes", sleep.host)));
     }
+    if let Some(foreign) = &plan.foreign {
+        lines.push((foreign.forming.end, format!("seeds lead to {:?}", foreign.members)));
+    }
     for Removal { host, member, at } in &plan.removals {
         lines.push((*at, format!("host {host} runs force-leave n{member}")));
     }

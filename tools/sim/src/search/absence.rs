@@ -220,6 +220,20 @@ impl Plan {
         let at = self.time_of_takeover();
         let holder = self.start(at, Arrival::Namesake, &[self.away[0]]);
         self.add_rejection(holder);
+        // A host that starts late would otherwise always have the higher address.
+        if self.rng.chance(0.5) {
+            self.swap_hosts(holder, self.away[0]);
+        }
+    }
+
+    fn swap_hosts(&mut self, one: MemberIdx, other: MemberIdx) {
+        for step in &mut self.schedule.steps {
+            for hosts in [&mut step.hosts, &mut step.others] {
+                if hosts.contains(&one) != hosts.contains(&other) {
+                    *hosts = &*hosts ^ &Hosts::from([one, other]);
+                }
+            }
+        }
     }
 
     /// Returns a time in the absence. Mostly the others have reported the absent members by then.

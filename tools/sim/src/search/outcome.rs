@@ -7,7 +7,8 @@ use super::judge::paths::Paths;
 use super::judge::rejections::Rejections;
 use super::judge::violation::{Kind, Violation};
 use super::judge::{
-    accuracy, closed_ports, completeness, deliveries, leader, leaves, revivals, standing,
+    accuracy, closed_ports, completeness, deliveries, leader, leaves, replacements, revivals,
+    standing,
 };
 use super::run::{self, Record};
 use super::schedule::Schedule;
@@ -38,6 +39,7 @@ impl Outcome {
         all.extend(accuracy::judge(&paths, history));
         all.extend(leaves::judge(&paths, history));
         all.extend(revivals::judge(&schedule.cluster, history));
+        all.extend(replacements::judge(history));
         all.extend(leader::judge(&with_cuts, history));
         all.extend(closed_ports::judge(&with_cuts, history));
         all.extend(deliveries::judge(&paths, history));

@@ -388,6 +388,6 @@ impl Run<'_> {
 
 fn marks_of(core: &NodeCore, now: Instant) -> Marks {
     let status = core.status(now);
-    let is_stale = core.members().is_isolated();
+    let is_stale = core.members().is_isolated() || core.is_in_doubt();
     Marks { has_joined: status.joined, is_ready: status.ready, is_stale }
 }

@@ -78,7 +78,7 @@ fn is_known_to_peer(agent: Agent<'_>, member: Member) -> bool {
 }
 
 /// A peer that was isolated or asleep passes on no member that it has not reached since.
-pub(super) fn was_away_from(peer: Agent<'_>, member: Member) -> bool {
+fn was_away_from(peer: Agent<'_>, member: Member) -> bool {
     let moments = peer.samples().map(|sample| (peer.at(sample.at), sample));
     let mut apart = moments.take_while(|(it, _)| it.time_linked(peer.latest_of(member)).is_none());
     apart.any(|(it, sample)| {

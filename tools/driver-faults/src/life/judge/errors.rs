@@ -1,7 +1,6 @@
 //! No error lasts longer than the table allows.
 
 use super::agent::Agent;
-use super::denials::was_away_from;
 use super::table::{EXCHANGE_TIME, JOIN_TIME, NOTICE_TIME, SLACK, Situation};
 use crate::life::history::{Question, Sample};
 
@@ -34,12 +33,7 @@ fn objection(agent: Agent<'_>, question: Question) -> Option<&'static str> {
         }
         let steady = || agent.peers().filter(|(_, time)| *time > EXCHANGE_TIME).map(|(it, _)| it);
         let is_back = |member| steady().any(|it| it.life.member == member);
-        // A peer that was away awaits its verdict on each member that it has not found since.
-        let awaits_verdict = |peer: Agent<'_>| {
-            let mut members = former.intersection(&peer.list().live);
-            members.any(|it| !is_back(*it) && was_away_from(peer, *it))
-        };
-        if steady().any(|peer| peer.time_knowing() > EXCHANGE_TIME && !awaits_verdict(peer)) {
+        if steady().any(|peer| peer.time_knowing() > EXCHANGE_TIME) {
             return Some("error although a peer knows the cluster");
         }
         if former.union(&agent.list().live).all(|member| is_back(*member)) {

@@ -19,7 +19,7 @@ type Rule = fn(Agent<'_>, &Sample) -> Option<(&'static str, String)>;
 /// The same for a change of the agent's member list, from the first list to the second.
 type ListRule = fn(Agent<'_>, &List, &List) -> Option<(&'static str, String)>;
 
-const RULES: [Rule; 11] = [
+const RULES: [Rule; 12] = [
     staleness::check,
     staleness::check_isolated,
     staleness::check_new_seed,
@@ -31,9 +31,15 @@ const RULES: [Rule; 11] = [
     departures::check_answers,
     rejection::check_standing,
     rejection::check_return,
+    rejection::check_accepted,
 ];
-const LIST_RULES: [ListRule; 4] =
-    [departures::check_live, departures::check_dead, departures::check_left, rejection::check_list];
+const LIST_RULES: [ListRule; 5] = [
+    departures::check_live,
+    departures::check_dead,
+    departures::check_left,
+    rejection::check_list,
+    rejection::check_replacement,
+];
 
 pub(super) struct Violation {
     pub(super) kind: &'static str,

@@ -1,9 +1,10 @@
-//! An agent that the members reject shows that, gets no member list, and returns when it can.
+//! An agent that the members reject shows that, gets no member list, and returns when it can. An
+//! accepted agent is ready, and keeps its name.
 //!
 //! A member rejects an agent while its own list is full, or has the agent's name on another host.
 
 use super::agent::Agent;
-use super::table::{NOTICE_TIME, SEED_TIME, SLACK};
+use super::table::{EXCHANGE_TIME, NOTICE_TIME, SEED_TIME, SLACK};
 use crate::life::history::{List, Sample};
 use crate::life::plan::SleepKind;
 use crate::plan::{Member, Millis};
@@ -70,6 +71,28 @@ pub(super) fn check_return(agent: Agent<'_>, sample: &Sample) -> Option<(&'stati
     let is_rejected = || agent.others().any(|it| it.time_rejecting(agent).is_some());
     (!is_back && agent.was_ever_rejected() && !is_rejected())
         .then(|| ("rejected agent does not return", format!("n{} has room", other.life.member)))
+}
+
+/// [`check_return`] judges the agents that a member has ever rejected.
+pub(super) fn check_accepted(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
+    if sample.is_ready || agent.was_ever_rejected() {
+        return None;
+    }
+    let (peer, _) = agent.peers().find(|(_, time)| *time > EXCHANGE_TIME)?;
+    Some(("accepted agent is not ready", format!("n{} lists it", peer.life.member)))
+}
+
+pub(super) fn check_replacement(
+    agent: Agent<'_>,
+    before: &List,
+    list: &List,
+) -> Option<(&'static str, String)> {
+    before.live.intersection(&list.live).find_map(|&member| {
+        let (former, holder) = (agent.process_in(before, member)?, agent.process_in(list, member)?);
+        let is_eviction = former.life.host > holder.life.host && !former.has_ended();
+        let text = || format!("host {} has the name n{member} again", holder.life.host);
+        is_eviction.then(|| ("replacement loses its name", text()))
+    })
 }
 
 pub(super) fn check_list(

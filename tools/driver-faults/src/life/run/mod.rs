@@ -4,12 +4,14 @@
 //! turns in short steps.
 
 mod clients;
+mod foreign;
 mod host;
 mod process;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use swim_cluster::Node;
 use swim_cluster::swim_transport::Network;
 use tokio::task::JoinHandle;
 
@@ -33,6 +35,7 @@ struct Cluster<'a> {
     network: Network,
     running: BTreeMap<usize, Process>,
     stopped: BTreeMap<usize, JoinHandle<Log>>,
+    foreign: Vec<Node>,
     shared_clock: Clock,
     own_clocks: BTreeMap<usize, Clock>,
     disk: Disk,
@@ -47,6 +50,7 @@ pub(super) fn run(plan: Plan) -> History {
         network: Network::new(),
         running: BTreeMap::new(),
         stopped: BTreeMap::new(),
+        foreign: Vec::new(),
         shared_clock: Clock::new(0),
         own_clocks: BTreeMap::new(),
         disk: Disk::new(),
@@ -95,6 +99,9 @@ impl Cluster<'_> {
     fn apply_changes(&mut self) {
         let (plan, now) = (self.plan, self.now);
         set_cuts(plan, &self.network, now);
+        if let Some(cluster) = plan.foreign.as_ref().filter(|it| it.forming.start == now) {
+            self.foreign = self.shared_clock.run(foreign::start(cluster, &self.network));
+        }
         for sleep in plan.sleeps.iter().filter(|it| it.time.end == now) {
             let index = self.running.keys().find(|it| plan.lives[**it].host == sleep.host);
             let clock = self.own_clocks.get_mut(index.unwrap()).unwrap();
@@ -153,7 +160,11 @@ fn questions(plan: &Plan, now: Millis, turn: usize) -> [Question; 4] {
 fn set_cuts(plan: &Plan, network: &Network, now: Millis) {
     let hosts: BTreeMap<_, _> = plan.lives.iter().map(|it| (it.address, it)).collect();
     network.heal_all();
+    let forming = plan.foreign.as_ref().filter(|it| it.forming.contains(&now));
     for one in hosts.values() {
+        for (_, address) in forming.iter().flat_map(|it| &it.members) {
+            network.cut(one.address, *address);
+        }
         for other in hosts.values() {
             if plan.is_silent(one.address, now) || plan.is_cut(one, other, now) {
                 network.cut(one.address, other.address);

@@ -60,9 +60,10 @@ pub(in crate::search) fn judge(cluster: &Cluster, at: Time, views: &[View]) -> V
     }
     let accepted = accepted(cluster, views);
     let is_healthy = |view: &View| accepted.len() > 1 && rejections(cluster, view, views) < 2;
-    for view in accepted.iter().filter(|it| it.marks.is_stale && is_healthy(it)) {
+    let is_marked = |view: &View| view.marks.is_stale || !view.marks.is_ready;
+    for view in accepted.iter().filter(|it| is_marked(it) && is_healthy(it)) {
         let (kind, host) = (Kind::FalseRejection, view.host);
-        let text = format!("{} stays stale, although it is not rejected", host.0);
+        let text = format!("{} stays stale or unready, although it is not rejected", host.0);
         violations.push(Violation { kind, at, observer: host, subject: host, text });
     }
     violations

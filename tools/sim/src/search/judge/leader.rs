@@ -16,12 +16,17 @@ use crate::search::schedule::{Action, Comeback, Direction, Ending, Schedule, Ste
 pub(in crate::search) const STABLE_FOR: Duration = Duration::from_secs(10);
 /// Longest time without a leader after a leave, a crash or the end of a single fault.
 const HANDOVER: Duration = Duration::from_secs(5);
+/// Longest time with two leaders after a host has resumed.
+const WAKE_UP: Duration = Duration::from_secs(3);
 
 pub(in crate::search) fn judge(schedule: &Schedule, history: &History) -> Option<Violation> {
-    let (mut last_led, mut last_clear) = (Time::ZERO, Time::ZERO);
+    let [mut last_led, mut last_clear, mut last_without_rival] = [Time::ZERO; 3];
     for &(at, leaders) in &history.leaders {
         if leaders > 0 {
             last_led = at;
+        }
+        if leaders <= 1 {
+            last_without_rival = at;
         }
         if leaders == 1 || at < FORMED + STABLE_FOR || !history.has_quorum(at) {
             last_clear = at;
@@ -34,7 +39,9 @@ pub(in crate::search) fn judge(schedule: &Schedule, history: &History) -> Option
                 time_to_replace(schedule, fault).is_some_and(|time| at > fault.at + time)
             }
             [fault] => end_of_doubt(schedule, history, fault).is_some_and(|end| {
+                let has_slept = matches!(fault.action, Action::Pause | Action::Suspend);
                 at.since(end.max(last_led)) > HANDOVER
+                    || has_slept && at.since(end.max(last_without_rival)) > WAKE_UP
                     || at.since(end.max(last_clear)) > STABLE_FOR + HANDOVER
             }),
             _ => false,

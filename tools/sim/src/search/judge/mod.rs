@@ -13,6 +13,7 @@ pub(super) mod leader;
 pub(super) mod leaves;
 pub(super) mod paths;
 pub(super) mod rejections;
+pub(super) mod replacements;
 pub(super) mod revivals;
 pub(super) mod standing;
 #[cfg(test)]

@@ -7,13 +7,11 @@ use std::time::Duration;
 
 use swim_core::{Reason, Time};
 
-use super::assumptions::{CALM, disturbances};
+use super::assumptions::CALM;
 use super::paths::{GAP, Paths};
 use super::rejections::{Cause, Rejections};
 use super::violation::{Kind, Violation};
-use crate::network::{Effect, Protocols};
 use crate::search::history::{History, Marks, Process};
-use crate::search::schedule::{Action, Direction, Step};
 
 /// Time for which a rejected agent may give unmarked answers.
 const NOTICE: Duration = Duration::from_secs(30);
@@ -48,17 +46,6 @@ fn has_overlap(one: &Range<Time>, other: &Range<Time>) -> bool {
 
 fn earlier(at: Time, by: Duration) -> Time {
     Time::ZERO + at.since(Time::ZERO + by)
-}
-
-/// Returns true if a fault can keep packets from a host while some of its own pass.
-fn can_close_port(fault: &Step) -> bool {
-    match fault.action {
-        Action::Network(Effect::Drop(Protocols::Both), Direction::Across | Direction::Each) => {
-            false
-        }
-        Action::Network(..) | Action::ProxyRestart(_) => true,
-        _ => false,
-    }
 }
 
 impl Judge<'_> {
@@ -133,8 +120,7 @@ impl Judge<'_> {
                     .any(|it| it.start <= recently.start && at < it.end),
                 _ => true,
             };
-            // A closed port has the same marks.
-            !is_rejected && !disturbances(self.paths.schedule, at..at).any(can_close_port)
+            !is_rejected
         })?;
         let (kind, host) = (Kind::FalseRejection, agent.host);
         let text = format!("{} is stale and not ready, although it is not rejected", host.0);

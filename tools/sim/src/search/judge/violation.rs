@@ -21,6 +21,8 @@ pub(in crate::search) enum Kind {
     HiddenRejection,
     /// An agent was not ready and gave stale answers, although its cluster accepts it.
     FalseRejection,
+    /// A process took its name back from its live replacement.
+    EvictedReplacement,
     /// A rejected agent changed a record of a member that rejects it.
     ChangeByRejected,
     /// A rejected agent learned of a member from those that reject it.
