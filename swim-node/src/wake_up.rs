@@ -5,7 +5,6 @@ use std::time::{Duration, Instant, SystemTime};
 use swim_core::Time;
 
 use crate::env::Env;
-use crate::join::acceptance::Acceptance;
 
 /// Delays of at least this length are logged and shown as a standstill. Other members begin to
 /// suspect a node that does not answer for a second.
@@ -31,34 +30,26 @@ impl WakeUp {
     }
 
     /// Returns the length of a standstill, if the timers were `due` long before this input.
-    pub(crate) fn detect_standstill(
-        &mut self,
-        env: &mut Env,
-        due: Option<Instant>,
-    ) -> Option<Duration> {
-        let lasted = env.now.saturating_duration_since(due?);
-        if lasted < MIN_STANDSTILL {
-            return None;
-        }
+    pub(crate) fn detect_standstill(due: Option<Instant>, now: Instant) -> Option<Duration> {
+        let lasted = now.saturating_duration_since(due?);
+        (lasted >= MIN_STANDSTILL).then_some(lasted)
+    }
+
+    /// Returns for how long the host has slept since the last call. On Linux and macOS, only the
+    /// system clock shows that, so a clock that is set forward looks the same.
+    pub(crate) fn detect_sleep(&mut self, env: &Env) -> Option<Duration> {
+        let time = env.clock.system_time();
+        let (before, time_before) = self.clocks.replace((env.now, time))?;
+        let passed = time.duration_since(time_before).unwrap_or_default();
+        let lasted = passed.saturating_sub(env.now - before);
+        (lasted >= MIN_STANDSTILL).then_some(lasted)
+    }
+
+    pub(crate) fn record_standstill(&mut self, env: &mut Env, lasted: Duration) {
         if lasted >= LONG_STANDSTILL {
             env.stale_until = env.time + BACKLOG_TIME;
         }
         self.standstill = Some((lasted, env.protocol.stats().own_refutations));
-        Some(lasted)
-    }
-
-    /// Notices that the host has slept. On Linux and macOS, only the system clock shows
-    /// that. A clock that is set forward looks the same, and costs one comparison of views.
-    pub(crate) fn detect_sleep(&mut self, env: &mut Env, acceptance: &mut Acceptance) {
-        let time = env.clock.system_time();
-        let Some((before, time_before)) = self.clocks.replace((env.now, time)) else { return };
-        let passed = time.duration_since(time_before).unwrap_or_default();
-        let lasted = passed.saturating_sub(env.now - before);
-        if lasted >= MIN_STANDSTILL {
-            env.protocol.record_sleep(lasted);
-            env.unlisted.sleep = Some((env.now, lasted));
-            acceptance.handle_absence(env.now);
-        }
     }
 
     /// Logs the standstill, after the packets that have waited show its consequences.

@@ -1,0 +1,49 @@
+//! Informs all mechanisms that this node was away, and is back.
+
+use std::time::Duration;
+
+use crate::node::NodeCore;
+
+/// The way in which a node was away.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Gap {
+    /// The process did not run, and its clock shows that.
+    Standstill,
+    /// The host slept, or its system clock was set forward. The node's clock shows neither.
+    Sleep,
+    /// No message arrived.
+    Silence,
+}
+
+impl NodeCore {
+    /// Compares the two clocks. That costs too much for each probe.
+    pub(super) fn check_for_sleep(&mut self) {
+        if let Some(lasted) = self.wake_up.detect_sleep(&self.env) {
+            self.handle_return(Gap::Sleep, lasted);
+        }
+    }
+
+    #[cold]
+    pub(super) fn handle_return(&mut self, gap: Gap, lasted: Duration) {
+        let Self { env, joiner, outbox, view, wake_up, .. } = self;
+        joiner.acceptance.handle_absence(env.now);
+        match gap {
+            // The protocol sees this gap on its own clock. `set_time` has suspended the lead,
+            // because that must precede the new time.
+            Gap::Standstill => {
+                wake_up.record_standstill(env, lasted);
+                view.isolation.record_standstill(lasted, env.now);
+                env.unlisted.prolong_wait(lasted, env.now);
+                outbox.streams.handle_return(None);
+            }
+            // No timer has run out, so no stream has failed and no wait was cut short.
+            Gap::Sleep => {
+                env.protocol.record_sleep(lasted);
+                env.unlisted.sleep = Some((env.now, lasted));
+            }
+            // The protocol counts its missing acks, and the wait for former members follows the
+            // isolation. Streams are tried again when this node refutes the suspicions.
+            Gap::Silence => view.handle_end_of_silence(env, lasted),
+        }
+    }
+}
