@@ -36,6 +36,20 @@ impl Draft {
         self.now += self.pick(&[2, 4, 4]) * MINUTE + self.plan.dead_retention;
     }
 
+    /// All hosts but one lose power, which isolates that one. Some of them boot again.
+    pub(super) fn draw_survivor(&mut self) {
+        self.plan.tolerate_pause = self.pick(&[30, 150, 300]) * SECOND;
+        self.form_cluster(&[3, 3, 4, 5]);
+        self.wait(6 * MINUTE);
+        let mut lost = self.present();
+        lost.remove(self.random.random_range(0..lost.len()));
+        self.stop(&lost, Ending::PowerOff);
+        self.wait(90 * SECOND);
+        let booting = self.choose(false);
+        self.start(&booting);
+        self.now += self.plan.tolerate_pause + MINUTE;
+    }
+
     /// Takes hosts away, lets `meanwhile` draw what they miss, and brings them back.
     fn be_absent(&mut self, hosts: &[usize], absence: Absence, meanwhile: impl FnOnce(&mut Self)) {
         if let Absence::Stopped(ending) = absence {

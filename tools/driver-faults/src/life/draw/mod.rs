@@ -17,8 +17,8 @@ const MINUTE: Millis = 60 * SECOND;
 const OPEN: Millis = Millis::MAX;
 /// The plans from this seed on have a host that is away, or is no longer accepted.
 const FIRST_ABSENCE: u64 = 100_000;
-/// From this seed on, every eighth plan instead has seeds that lead to another cluster.
-const FIRST_FOREIGN: u64 = 102_000;
+/// From this seed on, one plan in 16 has foreign seeds instead, and one has a sole survivor.
+const FIRST_MIXED: u64 = 102_000;
 
 struct Draft {
     plan: Plan,
@@ -46,8 +46,10 @@ pub(super) fn plan(seed: u64) -> Plan {
         let count = draft.random.random_range(2..=8);
         draft.steps(count, if lasts_hours { 90 * MINUTE } else { 6 * MINUTE });
         draft.now += if lasts_hours { 75 } else { draft.pick(&[1, 3, 7]) } * MINUTE;
-    } else if seed >= FIRST_FOREIGN && seed.is_multiple_of(8) {
+    } else if seed >= FIRST_MIXED && seed.is_multiple_of(16) {
         draft.draw_foreign_seeds();
+    } else if seed >= FIRST_MIXED && seed.is_multiple_of(8) {
+        draft.draw_survivor();
     } else {
         draft.draw_absence(lasts_hours);
     }

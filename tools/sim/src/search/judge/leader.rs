@@ -34,14 +34,13 @@ pub(in crate::search) fn judge(schedule: &Schedule, history: &History) -> Option
         }
         let is_wrong = match Vec::from_iter(disturbances(schedule, at..at))[..] {
             [] => true,
+            [fault] if leaders > 1 && is_awake(fault, last_without_rival, at) => true,
             [fault] if !spares_calm_quorum(schedule, history, fault, at) => false,
             [fault] if fault.is_active(at) => {
                 time_to_replace(schedule, fault).is_some_and(|time| at > fault.at + time)
             }
             [fault] => end_of_doubt(schedule, history, fault).is_some_and(|end| {
-                let has_slept = matches!(fault.action, Action::Pause | Action::Suspend);
                 at.since(end.max(last_led)) > HANDOVER
-                    || has_slept && at.since(end.max(last_without_rival)) > WAKE_UP
                     || at.since(end.max(last_clear)) > STABLE_FOR + HANDOVER
             }),
             _ => false,
@@ -58,6 +57,12 @@ pub(in crate::search) fn judge(schedule: &Schedule, history: &History) -> Option
         }
     }
     None
+}
+
+/// Returns true if a fault is a sleep, and its hosts have had the time to wake up since `earliest`.
+fn is_awake(fault: &Step, earliest: Time, now: Time) -> bool {
+    matches!(fault.action, Action::Pause | Action::Suspend)
+        && fault.end().is_some_and(|end| now.since(end.max(earliest)) > WAKE_UP)
 }
 
 /// Returns true if a fault has hit a minority of a calm cluster, and was the only one until `now`.
