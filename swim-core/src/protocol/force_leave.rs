@@ -3,6 +3,8 @@
 //! A forced leave is sent as an entry of metadata, which a departed member does not need. A version
 //! that does not know the key reads it as a normal leave.
 
+use std::net::SocketAddr;
+
 use super::directory::{Directory, Newcomers};
 use super::profile::{MemberProfile, name};
 use super::{GossipAction, GossipProtocol};
@@ -73,6 +75,12 @@ impl GossipProtocol {
             return Err(RemovalError::Oneself);
         }
         Ok(self.drive(|engine, now, out| engine.force_leave(now, at, prune, out)))
+    }
+
+    /// Stops trying to reconnect to the address of a dead member that was reaped. Call
+    /// [`force_leave`](Self::force_leave) for a member that is still listed.
+    pub fn forget_address(&mut self, address: SocketAddr) {
+        self.engine.forget_address(address);
     }
 
     /// Returns how many members [`reap_oldest`](Self::reap_oldest) can reap. O(forced leaves).

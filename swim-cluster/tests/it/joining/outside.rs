@@ -170,9 +170,7 @@ async fn member_whose_name_is_taken_is_outside() {
         let cluster = Cluster { blocks_udp, tolerate_pause, ..Cluster::new(100) };
         let mut cluster = cluster.with(size).await;
         cluster.take_name(size).await;
-        // One of two is isolated at first, and gets the name back for a moment.
-        let limit = if size == 2 { LIMIT * 3 / 2 } else { LIMIT };
-        cluster.assert_outside(&[size], UnreachedReason::NameConflict, limit).await;
+        cluster.assert_outside(&[size], UnreachedReason::NameConflict, LIMIT).await;
         cluster.node(21).leave().await.unwrap();
         cluster.assert_return(size).await;
     }

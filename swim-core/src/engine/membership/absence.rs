@@ -127,6 +127,12 @@ impl Absence {
         // The first period sets the deadline.
         Self { phase: Phase::Present, deadline: Time(u64::MAX), has_ack: false, last_stale_seq: 0 }
     }
+
+    /// Returns true if a recent period has had no ack, or this node has stood still for as long.
+    pub(super) fn lacks_acks(&self, now: Time, config: &Config) -> bool {
+        self.phase != Phase::Present
+            || self.deadline <= now + (longest_gap(config) - config.probe_interval * 2)
+    }
 }
 
 /// Returns the longest time without acks that is no absence. Peers must still have the tombstones
@@ -186,6 +192,10 @@ impl<P: Profile> Engine<P> {
         self.end_absence_of_single_node();
         if !self.cx.has_listening_clock() {
             return;
+        }
+        self.membership.own_name.start_period();
+        if self.membership.absence.lacks_acks(now, &self.cx.config) {
+            self.membership.own_name.record_lost_contact();
         }
         // A node in poor health has long periods.
         let credit = self.probe_interval() * PERIODS_PER_ACK;

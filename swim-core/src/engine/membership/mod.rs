@@ -15,6 +15,7 @@ pub(crate) mod probe_schedule;
 pub(crate) mod reconnect;
 pub(crate) mod records;
 pub(crate) mod refutation;
+mod replacement;
 pub(crate) mod sample;
 pub(crate) mod table;
 pub(crate) mod tombstones;
@@ -26,6 +27,7 @@ use join::Join;
 use leave::Leave;
 use name_conflict::NameConflicts;
 use reconnect::Reconnect;
+use replacement::OwnName;
 use tombstones::Tombstones;
 
 use super::context::Context;
@@ -42,6 +44,7 @@ pub(crate) struct Membership<A> {
     pub(crate) tombstones: Tombstones,
     pub(crate) reconnect: Reconnect<A>,
     pub(crate) name_conflicts: NameConflicts<A>,
+    pub(crate) own_name: OwnName,
     pub(crate) incarnation_limit: IncarnationLimit,
     pub(crate) last_refutation: Time,
     pub(crate) absence: Absence,
@@ -61,6 +64,7 @@ impl<A: Copy + PartialEq> Membership<A> {
             tombstones: Tombstones::default(),
             reconnect: Reconnect::new(),
             name_conflicts: NameConflicts::new(),
+            own_name: OwnName::default(),
             incarnation_limit: IncarnationLimit::new(boot_epoch),
         }
     }

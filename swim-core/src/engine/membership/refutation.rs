@@ -33,6 +33,9 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             }
             return MergeOutcome::Outdated;
         }
+        if self.yield_to_replacement(now, origin, update) {
+            return MergeOutcome::Ignored;
+        }
         if rumor.state == MemberState::Alive {
             return self.handle_alive_of_self(now, origin, update);
         }

@@ -10,5 +10,6 @@ mod merge;
 mod merge_properties;
 mod name_conflict;
 mod records;
+mod replacement;
 mod reserved_keys;
 mod restart;
