@@ -57,6 +57,7 @@ impl Joiner {
         let (now, live) = (env.now, members.live_count());
         let facts = Facts {
             others: live.saturating_sub(1),
+            is_absent: env.protocol.is_absent(),
             is_at_limit: env.protocol.held_count() + members.failed_count() >= self.max_members,
             may_ask: !self.is_in_first_join() && !self.reachability.port.is_closed(now),
         };
@@ -159,8 +160,9 @@ impl Joiner {
 
     /// Handles the ack of the ping that has followed a question.
     pub(crate) fn handle_question_ack(&mut self, env: &mut Env, from: SocketAddr, name: &str) {
+        let is_foreign = !env.was_member_at(name, without_scope(from));
         let name = (name != env.own_name()).then(|| NameHash::of(name));
-        self.acceptance.handle_ack(from, name, env.now);
+        self.acceptance.handle_ack(from, name, is_foreign, env.now);
         self.reachability.handle_ack(env, from);
     }
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use swim_core::UnreachedReason;
 
-use super::poll::{Candidate, MAX_PEERS, Poll, Question, Reply};
+use super::poll::{Candidate, MAX_PEERS, Poll, Question, Rejection, Reply};
 use super::probers::{MAX_PROBERS, NameHash, Probers};
 use crate::diagnostics::unreached::Unreached;
 
@@ -39,6 +39,8 @@ const FIRST_PEERS: usize = 3;
 pub(super) struct Facts {
     /// Number of other live members.
     pub(super) others: usize,
+    /// Whether none of them has answered for long.
+    pub(super) is_absent: bool,
     /// Whether the members that the node knows, in any state, would fill its own table.
     pub(super) is_at_limit: bool,
     /// Whether the node has no other explanation for missing probes, such as a closed port.
@@ -66,7 +68,7 @@ enum Phase {
     Asking(Poll),
     /// One peer rejects it, and may be misconfigured. It asks further ones.
     Confirming(Poll),
-    /// At least two members reject it, but more members probe it. Either side may be at fault.
+    /// At least two peers reject it, but it has its own cluster. Either side may be at fault.
     Disputed(Poll, Unreached),
     /// Its cluster rejects it.
     Outside(Poll, Unreached),
@@ -207,9 +209,15 @@ impl Acceptance {
     }
 
     /// See [`Poll::handle_ack`].
-    pub(super) fn handle_ack(&mut self, from: SocketAddr, name: Option<NameHash>, now: Instant) {
+    pub(super) fn handle_ack(
+        &mut self,
+        from: SocketAddr,
+        name: Option<NameHash>,
+        is_foreign: bool,
+        now: Instant,
+    ) {
         if let Some(poll) = self.poll_mut() {
-            poll.handle_ack(from, name, now);
+            poll.handle_ack(from, name, is_foreign, now);
             self.next_check = now;
         }
     }
@@ -333,7 +341,10 @@ impl Acceptance {
         now: Instant,
     ) {
         if self.recent_probers(now).count() < facts.others.min(MAX_PROBERS) {
-            poll.fill(self.without_probers(find(Group::Alive), now), size, now);
+            // Another cluster must not keep the own members out of the poll.
+            let foreign = poll.rejections().iter().filter(|it| it.is_foreign).count();
+            let members = self.without_probers(find(Group::Alive), now);
+            poll.fill(members, MAX_PEERS.min(size + foreign), now);
         }
         poll.fill(find(Group::Unlisted), size, now);
     }
@@ -353,9 +364,11 @@ impl Acceptance {
         let Some(why) = rejections.first().map(|it| it.why.clone()) else {
             return if is_over { self.end_poll(&poll, now) } else { Phase::Asking(poll) };
         };
-        let accepts = |name: &NameHash| rejections.iter().all(|it| it.by != *name);
+        // Another cluster may have the same names.
+        let accepts = |name: &NameHash| rejections.iter().all(|it| it.is_foreign || it.by != *name);
         let accepting = self.recent_probers(now).filter(accepts).count();
         let is_outside = match rejections.len() {
+            _ if has_own_cluster(&rejections, accepting, facts) => false,
             // Members that this node adds or reaps meanwhile do not show that anybody accepts it.
             1 if was_outside => accepting == 0,
             1 => accepting == 0 && facts.others <= 1 && shows_replacement(&why, facts),
@@ -424,6 +437,16 @@ impl Acceptance {
             | Phase::Outside(poll, _) => Some(poll),
         }
     }
+}
+
+/// Returns true if this node is in touch with its members, and most of them accept it. Foreign
+/// peers do not outvote those, unless this node's own limit explains their full tables.
+fn has_own_cluster(rejections: &[&Rejection], accepting: usize, facts: Facts) -> bool {
+    let is_explained =
+        |it: &Rejection| facts.is_at_limit && it.why.reason == UnreachedReason::TableFull;
+    let rejecting = rejections.iter().filter(|it| !it.is_foreign || is_explained(it)).count();
+    // After a gap, the count of probers begins anew.
+    facts.others > 0 && !facts.is_absent && rejecting < accepting.max(1)
 }
 
 /// Returns true if one rejection shows that another agent has the name or the place of this node.

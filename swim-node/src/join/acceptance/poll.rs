@@ -51,6 +51,8 @@ pub(super) enum Reply {
 #[derive(Debug)]
 pub(super) struct Rejection {
     pub(super) by: NameHash,
+    /// Whether the peer has never been a member of this node, and so may be of another cluster.
+    pub(super) is_foreign: bool,
     pub(super) why: Unreached,
     at: Instant,
 }
@@ -76,6 +78,10 @@ struct Peer {
 }
 
 impl Peer {
+    fn is_foreign(&self) -> bool {
+        self.rejection.as_ref().is_some_and(|it| it.is_foreign)
+    }
+
     fn next_timeout(&self) -> Option<Instant> {
         match self.step {
             Step::Due(at) => Some(at),
@@ -84,7 +90,7 @@ impl Peer {
         }
     }
 
-    fn handle_reply(&mut self, reply: Reply, by: NameHash, now: Instant) {
+    fn handle_reply(&mut self, reply: Reply, by: NameHash, is_foreign: bool, now: Instant) {
         self.step = match reply {
             Reply::Accepted => {
                 self.rejection = None;
@@ -97,7 +103,7 @@ impl Peer {
                 if self.joins { Step::Due(now) } else { Step::Answered }
             }
             Reply::Rejected(why) => {
-                self.rejection = Some(Rejection { by, why, at: now });
+                self.rejection = Some(Rejection { by, is_foreign, why, at: now });
                 Step::Answered
             }
         };
@@ -156,7 +162,7 @@ impl Poll {
     /// Starts the next round with at most `size` of the peers that have rejected this node.
     pub(super) fn repeat(&mut self, size: usize, probers: usize, now: Instant) {
         self.peers.retain(|it| it.rejection.is_some());
-        self.peers.sort_by_key(|it| it.step == Step::Silent);
+        self.peers.sort_by_key(|it| (it.step == Step::Silent, it.is_foreign()));
         self.peers.truncate(size);
         for peer in &mut self.peers {
             let reason = peer.rejection.as_ref().map(|it| it.why.reason);
@@ -201,10 +207,12 @@ impl Poll {
         self.peer(address).is_some_and(|it| it.step == Step::Asked)
     }
 
-    /// Returns one rejection for each agent.
+    /// Returns one rejection for each name, those of members first.
     pub(super) fn rejections(&self) -> Vec<&Rejection> {
         let mut distinct: Vec<&Rejection> = Vec::new();
-        for rejection in self.peers.iter().filter_map(|it| it.rejection.as_ref()) {
+        let mut all = Vec::from_iter(self.peers.iter().filter_map(|it| it.rejection.as_ref()));
+        all.sort_by_key(|it| it.is_foreign);
+        for rejection in all {
             if distinct.iter().all(|it| it.by != rejection.by) {
                 distinct.push(rejection);
             }
@@ -220,12 +228,18 @@ impl Poll {
 
     /// Handles the ack after a reply. `name` is `None` if it is that of this node, because a load
     /// balancer can lead a question back.
-    pub(super) fn handle_ack(&mut self, from: SocketAddr, name: Option<NameHash>, now: Instant) {
+    pub(super) fn handle_ack(
+        &mut self,
+        from: SocketAddr,
+        name: Option<NameHash>,
+        is_foreign: bool,
+        now: Instant,
+    ) {
         let Some(peer) = self.peer_mut(from) else { return };
         let Step::Replied(reply) = &peer.step else { return };
         match name {
             Some(name) if peer.candidate.name.is_none_or(|it| it == name) => {
-                peer.handle_reply(reply.clone(), name, now);
+                peer.handle_reply(reply.clone(), name, is_foreign, now);
             }
             _ => (peer.step, peer.rejection) = (Step::Answered, None),
         }

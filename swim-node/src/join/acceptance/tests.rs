@@ -13,6 +13,8 @@ use super::probers::NameHash;
 use crate::diagnostics::unreached::Unreached;
 
 const SECOND: Duration = Duration::from_secs(1);
+/// The peers from this number on have never been members.
+const FOREIGN: u8 = 150;
 
 fn addr(number: u8) -> SocketAddr {
     ([10, 0, 0, number], 7946).into()
@@ -45,7 +47,12 @@ impl World {
         let mut world = Self {
             now,
             node: Acceptance::new(SECOND, now),
-            facts: Facts { others: others.into(), is_at_limit: false, may_ask: true },
+            facts: Facts {
+                others: others.into(),
+                is_absent: false,
+                is_at_limit: false,
+                may_ask: true,
+            },
             probing: 1..others + 1,
             turn: 0,
             dead: 0..0,
@@ -63,6 +70,15 @@ impl World {
             self.probing.start = peers.end;
         }
         self.rejecting.extend(peers.map(|number| (addr(number), reason)));
+    }
+
+    /// Lets the seeds of another cluster reject the node. They have the names of its members.
+    fn add_foreign_seeds(&mut self, count: u8, reason: UnreachedReason) {
+        for number in 1..=count {
+            self.rejecting.insert(addr(FOREIGN + number), reason);
+            self.moved.insert(addr(FOREIGN + number), number);
+            self.node.handle_running_peer(addr(FOREIGN + number), self.now);
+        }
     }
 
     fn run(&mut self, seconds: u32) {
@@ -105,7 +121,12 @@ impl World {
         let own_number = (0..=u8::MAX).find(|number| addr(*number) == member).unwrap();
         let number = self.moved.get(&member).copied().unwrap_or(own_number);
         self.node.handle_reply(member, reply);
-        self.node.handle_ack(member, Some(NameHash::of(&name(number))), self.now);
+        self.node.handle_ack(
+            member,
+            Some(NameHash::of(&name(number))),
+            own_number >= FOREIGN,
+            self.now,
+        );
     }
 }
 
@@ -287,4 +308,40 @@ fn many_probers_outweigh_as_many_rejections() {
     }
     world.run(60);
     assert!(world.node.is_disputed());
+}
+
+#[test]
+fn foreign_seeds_do_not_outvote_own_members() {
+    for (others, seeds) in [(1, 1), (1, 2), (2, 2), (2, 8), (5, 5), (30, 8)] {
+        let mut world = World::new(others);
+        world.add_foreign_seeds(seeds, NameConflict);
+        world.node.handle_name_conflict(world.now);
+        for _ in 0..100 {
+            world.run(1);
+            assert!(!world.node.is_outside(), "{others} members, {seeds} seeds");
+        }
+        assert_eq!(world.node.is_disputed(), seeds > 1);
+    }
+}
+
+#[test]
+fn foreign_seeds_decide_without_an_own_cluster() {
+    for (others, is_absent, is_at_limit) in [(0, false, false), (2, true, false), (2, false, true)]
+    {
+        let mut world = World::new(others);
+        world.facts = Facts { is_absent, is_at_limit, ..world.facts };
+        world.add_foreign_seeds(3, TableFull);
+        world.run(10);
+        assert!(world.node.is_outside(), "{:?}", world.facts);
+    }
+}
+
+#[test]
+fn foreign_seeds_hide_no_rejection_by_members() {
+    let mut world = World::new(3);
+    world.add_foreign_seeds(8, NameConflict);
+    world.run(60);
+    world.reject(1..4, NameConflict);
+    world.run(30);
+    assert!(world.node.is_outside());
 }
