@@ -39,7 +39,9 @@ impl NodeCore {
             // No timer has run out, so no stream has failed and no wait was cut short.
             Gap::Sleep => {
                 env.protocol.record_sleep(lasted);
-                env.unlisted.sleep = Some((env.now, lasted));
+                if !env.is_single_node() {
+                    view.record_sleep(lasted, env.now);
+                }
             }
             // The protocol counts its missing acks, and the wait for former members follows the
             // isolation. Streams are tried again when this node refutes the suspicions.

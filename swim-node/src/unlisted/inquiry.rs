@@ -13,6 +13,7 @@
 //! Each frame is a byte for its kind. In a question and an answer, [`Item`]s follow. A frame with
 //! [`missed_leaves`] answers for the failed members in a question.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use swim_core::{MemberId, MemberState};
@@ -96,15 +97,21 @@ fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
 /// Returns true if a question is about awaited members, and this node knows that they are absent.
 fn can_confirm(cx: &Context<'_>, question: &[u8]) -> bool {
     let own = cx.unlisted();
-    let is_live = |it: Item<'_>| cx.record(it.name).is_some_and(|it| it.state.is_live());
-    if !items(question).any(|it| it.absence == Absence::Awaited) || items(question).any(is_live) {
+    if !items(question).any(|it| it.absence == Absence::Awaited) {
+        return false;
+    }
+    // After an absence, this node passes on no suspect, so the asker would wait for those in vain.
+    let withheld =
+        BTreeSet::from_iter(cx.protocol().unconfirmed_suspects().map(|it| it.id.as_str()));
+    let mut asked = items(question).filter(|it| !withheld.contains(it.name));
+    if asked.clone().any(|it| cx.record(it.name).is_some_and(|it| it.state.is_live())) {
         return false;
     }
     // A node without a data directory awaits nobody, but may have just restarted too.
     let is_established = own.joined.is_some_and(|since| cx.now() - since >= cx.return_time());
     // A stored death says nothing about a member that the asker has seen since.
     let is_explained = |asked: Item<'_>| report(cx, asked).is_some_and(|it| it.age < asked.age);
-    own.is_confirmed || !own.is_starting() && (is_established || items(question).all(is_explained))
+    own.is_confirmed || !own.is_starting() && (is_established || asked.all(is_explained))
 }
 
 fn push_item(frame: &mut Vec<u8>, Item { name, absence, age }: Item<'_>) {
@@ -119,7 +126,7 @@ fn push_item(frame: &mut Vec<u8>, Item { name, absence, age }: Item<'_>) {
 }
 
 /// Returns the items up to the first one that is damaged or of a later release.
-fn items(mut bytes: &[u8]) -> impl Iterator<Item = Item<'_>> {
+fn items(mut bytes: &[u8]) -> impl Iterator<Item = Item<'_>> + Clone {
     std::iter::from_fn(move || {
         let (&[state, age @ .., len], rest) = bytes.split_first_chunk::<6>()?;
         let (name, rest) = rest.split_at_checked(len.into())?;
@@ -145,9 +152,7 @@ fn ask_about_listed(cx: &mut Context<'_>, peer: &MemberId) {
     let (before, after) = names.split_at(random % names.len().max(1));
     for name in after.iter().chain(before) {
         let len = frame.len();
-        let returned = cx.members().views().get(name).and_then(MemberView::last_return);
-        let age = returned.map_or(Duration::ZERO, |it| cx.unlisted().time_since(it));
-        push_item(&mut frame, Item { name, absence: Absence::Failed, age });
+        push_item(&mut frame, Item { name, absence: Absence::Failed, age: Duration::MAX });
         if frame.len() > room && len > 1 {
             frame.truncate(len);
             break;
@@ -171,7 +176,7 @@ impl Inquiry {
             let len = frame.len();
             // The death is no measure: after an outage, this node's verdict follows the removal.
             let returned = cx.unlisted().failed.get(name).and_then(MemberView::last_return);
-            let age = cx.unlisted().time_since(returned.unwrap_or(entry.since));
+            let age = cx.now() - returned.unwrap_or(entry.since);
             push_item(&mut frame, Item { name, absence: entry.absence, age });
             if frame.len() > room && len > 1 {
                 frame.truncate(len);
@@ -196,7 +201,7 @@ impl Inquiry {
         let (mut frame, mut leaves) = (vec![ANSWER], vec![LEAVES]);
         for asked in items(question) {
             if asked.absence == Absence::Failed {
-                missed_leaves::report(cx, asked.name, asked.age, &mut leaves);
+                missed_leaves::report(cx, asked.name, &mut leaves);
             }
             match report(cx, asked).filter(|it| is_news(asked.absence, it.absence)) {
                 // It travels as an old failure, so that it still guards a change of keys. The leave

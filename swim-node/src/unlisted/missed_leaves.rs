@@ -7,8 +7,6 @@
 //! A leave without an incarnation is a guess, or was stored by a release before 0.8.0. It is no
 //! evidence, and the member stays dead.
 
-use std::time::Duration;
-
 use swim_core::{Incarnation, MemberState};
 
 use super::Absence;
@@ -63,12 +61,10 @@ pub(super) fn candidates<'c>(cx: &'c Context<'_>) -> Vec<&'c str> {
     members.into_iter().map(|it| it.id.as_str()).collect()
 }
 
-/// Adds the leave of a member to an answer, if this node has evidence of it. The asker has not seen
-/// that member come back within `age`.
-pub(super) fn report(cx: &Context<'_>, name: &str, age: Duration, frame: &mut Vec<u8>) {
+/// Adds the leave of a member to an answer, if this node has evidence of it.
+pub(super) fn report(cx: &Context<'_>, name: &str, frame: &mut Vec<u8>) {
     let Some(entry) = cx.unlisted().table.get(name) else { return };
-    // A removed process may still run, and can return later with the same incarnation.
-    let is_forced = entry.absence == Absence::Removed && cx.now() - entry.since < age;
+    let is_forced = entry.absence == Absence::Removed;
     if let Some(incarnation) = entry.incarnation
         && (is_forced || entry.absence == Absence::Left)
     {

@@ -71,8 +71,6 @@ pub(crate) struct Unlisted {
     pub(crate) has_changed: bool,
     /// The steps that the data directory lacks. It has those that the protocol has seen.
     pub(crate) unstored: Vec<Change>,
-    /// The end and the length of the host's last sleep, which the node's clock does not show.
-    pub(crate) sleep: Option<(Instant, Duration)>,
     /// Whether a limit has evicted an entry.
     has_evicted: bool,
     /// The latest death among the evicted members that were still listed as failed.
@@ -101,7 +99,6 @@ impl Unlisted {
             wait: None,
             has_changed: false,
             unstored: Vec::new(),
-            sleep: None,
             has_evicted: false,
             evicted_death: None,
             started: clock.now(),
@@ -311,12 +308,6 @@ impl Unlisted {
 impl Unlisted {
     pub(crate) fn absence(&self, name: &str) -> Option<Absence> {
         self.table.get(name).map(|entry| entry.absence)
-    }
-
-    /// Returns the age of an instant as a peer would measure it.
-    fn time_since(&self, earlier: Instant) -> Duration {
-        let slept = self.sleep.filter(|(woken, _)| *woken > earlier).map(|(_, lasted)| lasted);
-        (self.clock.now() - earlier).saturating_add(slept.unwrap_or_default())
     }
 
     /// Returns true if this node has evidence that the process with this incarnation has left.

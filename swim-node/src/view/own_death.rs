@@ -21,11 +21,13 @@ const REPORT_INTERVALS: u32 = 2;
 const GOSSIP_INTERVALS: u32 = 10;
 /// Probe intervals within which a node notices its isolation, up to 10,000 members.
 const ISOLATION_INTERVALS: u32 = 11;
+/// Probe intervals after a return in which the members add a node that they no longer know.
+const REJOIN_INTERVALS: u32 = 5;
 /// Probe intervals without any input that are normal.
 const IDLE_INTERVALS: u32 = 3;
 
 /// The recent outages of this node.
-pub(super) struct OwnDeath {
+pub(crate) struct OwnDeath {
     lease: Lease,
     interval: Duration,
     /// The shortest outage that can end in a verdict.
@@ -40,6 +42,10 @@ pub(super) struct OwnDeath {
     recovered: Option<Instant>,
     /// Whether this node has declared a member dead in its latest time in a minority.
     has_minority_verdict: bool,
+    /// The host's sleep in the present outage, which the node's clock does not show.
+    slept: Duration,
+    /// When the last outage ended, until a member challenges this node.
+    returned: Option<Instant>,
     must_step_back: bool,
     stepped_back: Option<Instant>,
 }
@@ -59,6 +65,8 @@ impl OwnDeath {
             earlier_dead: 0,
             recovered: None,
             has_minority_verdict: false,
+            slept: Duration::ZERO,
+            returned: None,
             must_step_back: false,
             stepped_back: None,
         }
@@ -71,12 +79,28 @@ impl OwnDeath {
     /// Notes that this node has received nothing until now. It does not lead until
     /// a report of its death would have arrived.
     pub(super) fn record_outage(&mut self, lasted: Duration, now: Instant) {
-        if lasted <= self.max_gap {
+        let with_sleep = lasted.saturating_add(std::mem::take(&mut self.slept));
+        if with_sleep <= self.max_gap {
             return;
         }
         self.recovered = Some(now);
         self.lease.suspend(Some(now + self.interval * REPORT_INTERVALS));
+        self.returned = Some(now);
+        // A sleep does not count here, because it may be a clock that was set forward.
         self.must_step_back |= lasted >= self.reaped_after;
+    }
+
+    pub(super) fn record_sleep(&mut self, lasted: Duration, now: Instant) {
+        self.slept = self.slept.saturating_add(lasted);
+        self.record_standstill(self.slept, now);
+    }
+
+    /// Notes that a member validates this node's address, as it does before it adds a member. After
+    /// an outage, that member has reaped this node or has restarted, and so reports no death.
+    pub(crate) fn handle_challenge(&mut self, now: Instant) {
+        if let Some(returned) = self.returned.take() {
+            self.must_step_back |= now < returned + self.interval * REJOIN_INTERVALS;
+        }
     }
 
     /// Notes that this node has not run until now. Its network may return later, so it does not

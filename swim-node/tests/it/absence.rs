@@ -258,6 +258,31 @@ fn sleep_without_monotonic_time_is_an_absence() {
 }
 
 #[test]
+fn clock_step_suspends_the_leader_only_briefly() {
+    thread_local!(static STEPS: Cell<Duration> = const { Cell::new(Duration::ZERO) });
+    fn system_time() -> SystemTime {
+        UNIX_EPOCH + 100 * SECOND + STEPS.get()
+    }
+    let mut cluster = running(|number| {
+        let mut config = member(number);
+        config.system_clock = (number == 0).then_some(system_time);
+        config
+    });
+    cluster.run(MINUTE);
+    let leaders = |cluster: &Cluster| {
+        Vec::from_iter((0..SIZE).filter(|it| cluster.nodes[*it].members().is_leader(MINUTE, SIZE)))
+    };
+    for step in [10 * SECOND, 5 * MINUTE, 6_000 * MINUTE] {
+        STEPS.set(STEPS.get() + step);
+        cluster.run(4 * SECOND);
+        for _ in 0..30 {
+            cluster.run(SECOND);
+            assert_eq!(leaders(&cluster), [0], "after a step of {step:?}");
+        }
+    }
+}
+
+#[test]
 fn stored_leave_outlasts_a_short_absence() {
     let mut cluster = running(member);
     cluster.pause(|others| {

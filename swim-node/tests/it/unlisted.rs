@@ -149,7 +149,9 @@ fn removal_hides_no_failure_after_a_return() {
     stand_in.cluster = "other".to_owned();
     let stand_in = NodeCore::new(stand_in, cluster.now).unwrap();
     let suspended = std::mem::replace(&mut cluster.nodes[1], stand_in);
-    cluster.nodes.push(NodeCore::new(inquiring(2), cluster.now).unwrap());
+    let mut returned = inquiring(2);
+    returned.started += 120 * SECOND;
+    cluster.nodes.push(NodeCore::new(returned, cluster.now).unwrap());
     cluster.run(10 * SECOND);
     cluster.nodes.truncate(1);
     cluster.run(60 * SECOND);
@@ -157,6 +159,20 @@ fn removal_hides_no_failure_after_a_return() {
     cluster.run(120 * SECOND);
     let members = cluster.nodes[0].members();
     assert!(members.live_count() == 2 && members.get_failed("n2").is_some());
+}
+
+#[test]
+fn late_removal_ends_the_attempts_to_reconnect() {
+    let mut cluster = Cluster::new((0..4).map(inquiring));
+    cluster.nodes.truncate(2);
+    cluster.run(60 * SECOND);
+    assert!(cluster.nodes[0].members().get_failed("n2").is_some(), "its tombstone is reaped");
+    cluster.nodes[0].force_leave(cluster.now, &"n2".into(), false).unwrap();
+    cluster.run(10 * SECOND);
+    cluster.sent.clear();
+    cluster.run(200 * SECOND);
+    let is_tried = |host| cluster.sent.iter().any(|(_, packet, _)| packet.to == addr(host));
+    assert_eq!([2, 3].map(is_tried), [false, true]);
 }
 
 /// Returns any bytes, or a frame with items about stored members and any bytes at its end.

@@ -43,6 +43,10 @@ const FIXED_SEEDS: &[u64] = &[
     101_137, // A restarted host joins a returning one that still suspects the lost members.
     101_491, // Two hosts resume together, and packets of a crashed member have waited at one.
     101_974, // The same with a stream of that member.
+    102_000, // The seeds of another cluster reject all agents.
+    102_005, // A host returns to its replacement.
+    102_008, // A host boots beside a survivor that still suspects the others.
+    102_031, // The seed is gone, and the only other member puts the join off.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 4;
