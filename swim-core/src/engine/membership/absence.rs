@@ -193,10 +193,7 @@ impl<P: Profile> Engine<P> {
         if !self.cx.has_listening_clock() {
             return;
         }
-        self.membership.own_name.start_period();
-        if self.membership.absence.lacks_acks(now, &self.cx.config) {
-            self.membership.own_name.record_lost_contact();
-        }
+        self.follow_own_name(now);
         // A node in poor health has long periods.
         let credit = self.probe_interval() * PERIODS_PER_ACK;
         let absence = &mut self.membership.absence;

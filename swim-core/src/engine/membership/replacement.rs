@@ -7,11 +7,12 @@
 //! Members give a name away only while its owner does not answer. So a node takes such a record for
 //! its replacement only after it was out of touch, and until members probe it again.
 
+use super::Membership;
 use super::incarnation::{RESTART, boot_epoch};
 use super::merge::UpdateOrigin;
-use crate::engine::Merger;
 use crate::engine::message::{Rumor, Update};
 use crate::engine::output::{Output, Profile};
+use crate::engine::{Engine, Merger};
 use crate::time::Time;
 
 /// Number of periods with a probe that show that this node still has its name. The first probes may
@@ -23,25 +24,33 @@ const PROBED_PERIODS: u8 = 10;
 pub(crate) struct OwnName {
     /// Whether a member has probed this node in this period.
     pub(crate) is_probed: bool,
-    /// The periods with a probe that are still needed. `None` until the first one: a new process
-    /// must override its earlier run, even if the clock was ahead then.
-    missing_periods: Option<u8>,
+    /// The periods with a probe that are still needed.
+    missing_periods: u8,
+    /// The number of live members when this node was last in touch with them.
+    former_size: usize,
 }
 
-impl OwnName {
-    pub(super) fn start_period(&mut self) {
-        if std::mem::take(&mut self.is_probed) {
-            self.missing_periods = Some(self.missing_periods.unwrap_or(0).saturating_sub(1));
+impl<P: Profile> Engine<P> {
+    /// Notes at the start of a period whether this node is in touch with its members.
+    pub(super) fn follow_own_name(&mut self, now: Time) {
+        let Membership { own_name, absence, reconnect, is_excluded, .. } = &mut self.membership;
+        let live = self.cx.table.n();
+        // Members that have left or were removed are not behind a split.
+        own_name.former_size = own_name.former_size.clamp(live, live + reconnect.len());
+        // A group that is cut off together still has acks and probes.
+        let may_be_split = 3 * self.cx.table.alive() < 2 * own_name.former_size;
+        let was_probed = std::mem::take(&mut own_name.is_probed);
+        if may_be_split || absence.lacks_acks(now, &self.cx.config) {
+            own_name.missing_periods = PROBED_PERIODS;
+        } else if own_name.missing_periods > 0 {
+            own_name.missing_periods -= u8::from(was_probed && !*is_excluded);
+        } else {
+            own_name.former_size = live;
         }
     }
 
-    /// Notes that some members may not have reached this node until now.
-    pub(super) fn record_lost_contact(&mut self) {
-        self.missing_periods = self.missing_periods.and(Some(PROBED_PERIODS));
-    }
-
-    fn may_be_taken(&self) -> bool {
-        self.missing_periods.is_some_and(|periods| periods > 0)
+    pub(crate) fn has_lost_majority(&self) -> bool {
+        2 * self.cx.table.n() < self.membership.own_name.former_size
     }
 }
 
@@ -61,13 +70,9 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         if !state.is_live() || !is_later || address == Some(self.cx.table.address(me)) {
             return false;
         }
-        // This can be the first packet after a standstill or a split.
-        if self.membership.absence.lacks_acks(now, &self.cx.config)
-            || self.membership.reconnect.has_failed(origin.source.address)
-        {
-            self.membership.own_name.record_lost_contact();
-        }
-        let is_replacement = self.membership.own_name.may_be_taken();
+        // This can be the first packet after a standstill.
+        let is_replacement = self.membership.own_name.missing_periods > 0
+            || self.membership.absence.lacks_acks(now, &self.cx.config);
         if is_replacement && let Some(address) = address {
             self.report_rival(address, incarnation, origin.source.member);
         }

@@ -57,18 +57,19 @@ fn resumed_process_waits_until_its_replacement_ends() {
 
 #[test]
 fn forged_replacement_is_refuted_within_seconds() {
-    for has_paused in [false, true] {
+    // Just after a pause, the record stands until its address is declared dead.
+    for (since_pause, seconds) in [(None, 2.0), (Some(50.0), 2.0), (Some(3.0), 15.0)] {
         let mut cluster = cluster(4);
-        if has_paused {
+        if let Some(since) = since_pause {
             cluster.freeze(OLD, 10.0);
-            cluster.run(60.0);
+            cluster.run(10.0 + since);
         }
         let incarnation = cluster.node(OLD).local_member().incarnation + (100 << 32);
         let forged = MemberUpdate { incarnation, address: Some(addr(NEW)), ..alive(OLD) };
         for to in [0, OLD] {
             cluster.inject(addr(1), to, GossipMessage::Gossip { updates: vec![forged.clone()] });
         }
-        cluster.run(2.0);
+        cluster.run(seconds);
         assert!(cluster.node(OLD).local_member().incarnation > incarnation);
         assert!(has_name(&cluster, addr(OLD)) && cluster.all_hold(OLD, MemberState::Alive));
     }

@@ -57,7 +57,7 @@ impl Joiner {
         let (now, live) = (env.now, members.live_count());
         let facts = Facts {
             others: live.saturating_sub(1),
-            is_absent: env.protocol.is_absent(),
+            is_cut_off: env.protocol.is_absent() || env.protocol.has_lost_majority(),
             is_at_limit: env.protocol.held_count() + members.failed_count() >= self.max_members,
             may_ask: !self.is_in_first_join() && !self.reachability.port.is_closed(now),
         };
@@ -118,7 +118,14 @@ impl Joiner {
             return self.acceptance.cause();
         }
         let unreached = self.reachability.unreached(env.now)?;
-        let is_rejected = self.is_in_first_join() && unreached.reason != UnreachedReason::NoAnswer;
+        let is_rejected = match unreached.reason {
+            UnreachedReason::NoAnswer => false,
+            // A node with a closed port starts no poll, and these answers do not open the port.
+            UnreachedReason::NameConflict | UnreachedReason::TableFull => {
+                self.is_in_first_join() || self.reachability.port.is_closed(env.now)
+            }
+            _ => self.is_in_first_join(),
+        };
         is_rejected.then_some(unreached)
     }
 

@@ -39,8 +39,8 @@ const FIRST_PEERS: usize = 3;
 pub(super) struct Facts {
     /// Number of other live members.
     pub(super) others: usize,
-    /// Whether none of them has answered for long.
-    pub(super) is_absent: bool,
+    /// Whether none of them has answered for long, or they are only a minority of its cluster.
+    pub(super) is_cut_off: bool,
     /// Whether the members that the node knows, in any state, would fill its own table.
     pub(super) is_at_limit: bool,
     /// Whether the node has no other explanation for missing probes, such as a closed port.
@@ -305,7 +305,7 @@ impl Acceptance {
         if !lacks_probes && self.answering.is_empty() {
             return Phase::Listed;
         }
-        let mut poll = Poll::new(self.recent_probers(now).count(), now);
+        let mut poll = Poll::new(self.recent_probers(now).count(), lacks_probes, now);
         if lacks_probes {
             poll.fill(self.without_probers(find(Group::Alive), now), FIRST_PEERS, now);
             self.next_poll = now + self.period * GRACE;
@@ -395,6 +395,9 @@ impl Acceptance {
             // The answers may be from before an absence.
             return Phase::Returned;
         }
+        if !poll.lacked_probes {
+            return Phase::Listed;
+        }
         let (least, most) =
             if poll.has_silent_peer() { (GRACE, WINDOW) } else { (WINDOW, MAX_PAUSE) };
         self.pause = (self.pause * 2).clamp(least, most);
@@ -446,7 +449,7 @@ fn has_own_cluster(rejections: &[&Rejection], accepting: usize, facts: Facts) ->
         |it: &Rejection| facts.is_at_limit && it.why.reason == UnreachedReason::TableFull;
     let rejecting = rejections.iter().filter(|it| !it.is_foreign || is_explained(it)).count();
     // After a gap, the count of probers begins anew.
-    facts.others > 0 && !facts.is_absent && rejecting < accepting.max(1)
+    facts.others > 0 && !facts.is_cut_off && rejecting < accepting.max(1)
 }
 
 /// Returns true if one rejection shows that another agent has the name or the place of this node.

@@ -118,11 +118,13 @@ pub(super) struct Poll {
     pub(super) started: Instant,
     /// The number of members that had probed this node then.
     pub(super) probers: usize,
+    /// Whether missing probes have started the poll. Otherwise it may ask no member.
+    pub(super) lacked_probes: bool,
 }
 
 impl Poll {
-    pub(super) fn new(probers: usize, now: Instant) -> Self {
-        Self { peers: Vec::new(), started: now, probers }
+    pub(super) fn new(probers: usize, lacked_probes: bool, now: Instant) -> Self {
+        Self { peers: Vec::new(), started: now, probers, lacked_probes }
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -49,7 +49,7 @@ impl World {
             node: Acceptance::new(SECOND, now),
             facts: Facts {
                 others: others.into(),
-                is_absent: false,
+                is_cut_off: false,
                 is_at_limit: false,
                 may_ask: true,
             },
@@ -326,10 +326,10 @@ fn foreign_seeds_do_not_outvote_own_members() {
 
 #[test]
 fn foreign_seeds_decide_without_an_own_cluster() {
-    for (others, is_absent, is_at_limit) in [(0, false, false), (2, true, false), (2, false, true)]
+    for (others, is_cut_off, is_at_limit) in [(0, false, false), (2, true, false), (2, false, true)]
     {
         let mut world = World::new(others);
-        world.facts = Facts { is_absent, is_at_limit, ..world.facts };
+        world.facts = Facts { is_cut_off, is_at_limit, ..world.facts };
         world.add_foreign_seeds(3, TableFull);
         world.run(10);
         assert!(world.node.is_outside(), "{:?}", world.facts);

@@ -220,6 +220,9 @@ impl Plan {
         let at = self.time_of_takeover();
         let holder = self.start(at, Arrival::Namesake, &[self.away[0]]);
         self.add_rejection(holder);
+        if self.away.len() > 1 && self.rng.chance(0.5) {
+            self.start(at, Arrival::Namesake, &[self.away[1]]);
+        }
         // A host that starts late would otherwise always have the higher address.
         if self.rng.chance(0.5) {
             self.swap_hosts(holder, self.away[0]);
