@@ -5,6 +5,7 @@ use criterion::{BatchSize, BenchmarkId, Criterion};
 use swim_benches::protocol::{alive, drain, joined_protocol};
 use swim_benches::{RandomMembers, SIZES, address, name};
 use swim_compare::Suite;
+use swim_core::coordination::{Ring, RingMember};
 use swim_core::{GossipAction, GossipMessage, GossipProtocol, MemberId};
 
 /// Benchmarks one operation at every size, with an input that is created before the clock runs.
@@ -86,10 +87,25 @@ fn gossip_round(c: &mut Criterion) {
     at_all_sizes(c, "gossip round, 8 pending", input, run);
 }
 
+fn owner_of_key(c: &mut Criterion) {
+    let mut group = c.benchmark_group("protocol/owner of a key");
+    for n in SIZES {
+        let ring = Ring::new((0..n).map(|member| RingMember::new(name(member))));
+        let mut key = 0_u64;
+        group.bench_function(BenchmarkId::from_parameter(n), |b| {
+            b.iter(|| {
+                key += 1;
+                ring.owner(key.to_le_bytes())
+            });
+        });
+    }
+}
+
 pub(crate) fn benches(suite: &mut Suite) {
     ping(suite.criterion());
     known_updates(suite.criterion());
     fresh_updates(suite.criterion());
     period_and_ack(suite.criterion());
     gossip_round(suite.criterion());
+    owner_of_key(suite.criterion());
 }
