@@ -29,6 +29,11 @@ impl<T, const SIZE: usize> HandlerQueues<T, SIZE> {
         receiver
     }
 
+    /// Returns the number of items that wait for the handler for `name`.
+    pub(crate) fn waiting(&self, name: &str) -> usize {
+        lock(&self.0).get(name).map_or(0, |queue| SIZE - queue.capacity())
+    }
+
     /// Passes an item to the handler for `name`. Returns the reason to decline if none takes it.
     pub(crate) fn dispatch(&self, name: &str, item: &Arc<T>) -> Result<(), Decline> {
         match lock(&self.0).get(name).map(|queue| queue.try_send(Arc::clone(item))) {

@@ -14,7 +14,7 @@ use crate::handler_call::{Answer, Handler, Refusal};
 use crate::handler_queues::HandlerQueues;
 use crate::panics::{catch, catch_future};
 
-/// Maximum calls of one handler at a time. As many further requests wait.
+/// Maximum calls of one handler at a time. As many further requests wait, or twice as many.
 const MAX_CALLS: usize = 256;
 
 /// A request that a [handler](crate::Node::handle_requests) receives.
@@ -56,7 +56,19 @@ pub(crate) struct Outcome {
     pub(crate) result: Result<Vec<u8>, Refusal>,
 }
 
-pub(crate) type RequestHandlers = HandlerQueues<IncomingRequest, MAX_CALLS>;
+pub(crate) type RequestHandlers = HandlerQueues<IncomingRequest, { 2 * MAX_CALLS }>;
+
+/// Passes a request to its handler. Returns the reason to decline if none takes it.
+pub(crate) fn dispatch(
+    handlers: &RequestHandlers,
+    request: &Arc<IncomingRequest>,
+) -> Result<(), Decline> {
+    // Any other request could time out in the second half of the queue.
+    if !request.may_wait && handlers.waiting(&request.name) >= MAX_CALLS {
+        return Err(Decline::Busy);
+    }
+    handlers.dispatch(&request.name, request)
+}
 
 /// Passes outcomes to the driver.
 pub(crate) trait Reporter: Clone + Send + Sync + 'static {

@@ -62,7 +62,7 @@ impl Node {
     }
 
     /// Answers the requests of this name with the results of `handler`. Up to 256 calls run side by
-    /// side, and as many requests wait. A call is dropped when the timeout of its request has
+    /// side, and up to 512 requests wait. A call is dropped when the timeout of its request has
     /// passed, counted from the moment at which this node has read the request.
     ///
     /// ```

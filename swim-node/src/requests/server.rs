@@ -2,20 +2,21 @@
 //! gets the same answer and does not run again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use swim_core::{Decline, MemberId};
 
 use super::delivery::Delivery;
 use super::frame::{self, Body};
 use super::seen::SeenIds;
+use super::slow_handlers::{MAX_EARLY, SlowHandlers};
 use super::types::IncomingRequest;
 use crate::event::Event;
 use crate::extension::parcel::{Parcel, send_note};
-use crate::extension::{Context, Need};
+use crate::extension::{Context, Need, hash_name};
 
 /// Limits of the requests without a result, and of their payloads in bytes.
-const MAX_RUNNING: usize = 1_024;
+const MAX_RUNNING: usize = 1_024 + MAX_EARLY;
 const MAX_RUNNING_BYTES: usize = 64 * 1024 * 1024;
 /// Limits of the stored results, and of their bytes. Beyond them, those that were sent and expire
 /// first are dropped.
@@ -23,6 +24,8 @@ const MAX_RESULTS: usize = 16_384;
 const MAX_RESULT_BYTES: usize = 64 * 1024 * 1024;
 /// Limit of these bytes with the results that wait for a stream. Beyond it, a request fails.
 const MAX_UNSENT_BYTES: usize = 256 * 1024 * 1024;
+/// Pause between two searches for long results that have arrived.
+const SWEEP_PAUSE: Duration = Duration::from_millis(100);
 
 const BUSY: Body<'_> = Body::Result(Err(Decline::Busy));
 
@@ -30,9 +33,25 @@ const BUSY: Body<'_> = Body::Result(Err(Decline::Busy));
 type Key = (MemberId, u64);
 
 struct Running {
+    /// The hash of its name.
+    handler: u32,
+    received: Instant,
     deadline: Instant,
     bytes: usize,
     need: Need,
+    confirmation: Confirmation,
+}
+
+/// Whether a running request has left the window of its member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Confirmation {
+    None,
+    /// The member has asked again.
+    Asked,
+    /// It has not asked. An answer by datagram may have this many bytes.
+    Early {
+        allowance: usize,
+    },
 }
 
 struct Stored {
@@ -69,6 +88,10 @@ pub(super) struct Server {
     /// Results that wait for a free stream, by member.
     waiting: BTreeMap<MemberId, VecDeque<u64>>,
     delivery: Delivery,
+    slow_handlers: SlowHandlers,
+    /// The long results that are on their way, the oldest first, and when they are next searched.
+    long_results: VecDeque<(Instant, Key)>,
+    next_sweep: Option<Instant>,
 }
 
 impl Server {
@@ -76,7 +99,7 @@ impl Server {
     pub(super) fn handle_request(
         &mut self,
         cx: &mut Context<'_>,
-        request: IncomingRequest,
+        mut request: IncomingRequest,
         need: Need,
     ) {
         let key = (request.from.clone(), request.id);
@@ -92,13 +115,47 @@ impl Server {
         } else if !self.seen.entry(key.0.clone()).or_default().insert(key.1) || is_in_use {
             self.handle_repetition(cx, &key, need);
         } else if is_full || cx.is_leaving() {
-            self.finish(cx, &key, BUSY, request.deadline, need);
+            self.store(cx, &key, BUSY, request.deadline);
+            self.send_result(cx, &key, need);
         } else {
             self.running_bytes += bytes;
             self.running_ends.insert((request.deadline, key.clone()));
-            self.running.insert(key, Running { deadline: request.deadline, bytes, need });
+            let (handler, received, deadline) =
+                (hash_name(&request.name), cx.now(), request.deadline);
+            let confirmation = Confirmation::None;
+            self.running
+                .insert(key, Running { handler, received, deadline, bytes, need, confirmation });
+            request.may_wait = self.slow_handlers.get(handler, deadline - received).is_some();
+            self.confirm_early(cx, &request.from, handler, deadline - received);
             cx.wake_at(request.deadline);
             cx.publish(Event::Request(request));
+        }
+    }
+
+    /// Frees a place in a member's window that a [slow handler](super::slow_handlers) holds.
+    fn confirm_early(
+        &mut self,
+        cx: &mut Context<'_>,
+        member: &MemberId,
+        handler: u32,
+        timeout: Duration,
+    ) {
+        let Some(estimate) = self.slow_handlers.get(handler, timeout) else { return };
+        if self.running.len() >= MAX_EARLY || self.waiting.contains_key(member) {
+            return;
+        }
+        let keys = (member.clone(), 0)..=(member.clone(), u64::MAX);
+        let own = self.running.range(keys.clone()).count();
+        let is_by_datagram = cx.path(member).is_short(estimate.answer_len);
+        let holds_place =
+            |it: &Running| it.handler == handler && it.confirmation == Confirmation::None;
+        if estimate.has_room(own, self.running_bytes, is_by_datagram)
+            && let Some((key, newest)) =
+                self.running.range_mut(keys).rfind(|(_, it)| holds_place(it))
+        {
+            let allowance = estimate.datagram_allowance(is_by_datagram);
+            newest.confirmation = Confirmation::Early { allowance };
+            confirm(cx, key, newest.need);
         }
     }
 
@@ -118,6 +175,9 @@ impl Server {
             if need == Need::Reliable {
                 running.need = need;
             }
+            if running.confirmation == Confirmation::None {
+                running.confirmation = Confirmation::Asked;
+            }
             confirm(cx, key, need);
         } else if self.results.get(key).is_some_and(|it| it.is_on_its_way(cx, &key.0)) {
             confirm(cx, key, Need::BestEffort);
@@ -129,12 +189,30 @@ impl Server {
     /// Stores and sends the result of a running request.
     pub(super) fn respond(&mut self, cx: &mut Context<'_>, key: &Key, result: Body<'_>) {
         let Some(running) = self.end_running(key) else { return };
-        // A member of 0.3.0 may ask for a lost result only after this node has left.
-        let need = if cx.is_leaving() { Need::Reliable } else { running.need };
-        self.finish(cx, key, result, running.deadline, need);
-        if cx.is_leaving() {
-            self.delivery.add(cx, &key.0);
+        let Running { handler, received, deadline, need, confirmation, .. } = running;
+        let len = match result {
+            Body::Result(Ok(answer)) => answer.len(),
+            Body::Failure(message) => message.len(),
+            _ => 0,
+        };
+        // A declined request says nothing about the time of a call.
+        if !matches!(result, Body::Result(Err(_))) {
+            self.slow_handlers.record(handler, cx.now() - received, len);
         }
+        self.store(cx, key, result, deadline);
+        if cx.is_leaving() {
+            // A member of 0.3.0 may ask for a lost result only after this node has left.
+            self.send_result(cx, key, Need::Reliable);
+            return self.delivery.add(cx, &key.0);
+        }
+        // Answers that have suddenly grown would flood a slow path. The member asks for them
+        // instead, at the pace of its window.
+        let has_grown =
+            matches!(confirmation, Confirmation::Early { allowance } if len > allowance);
+        if !has_grown || !cx.path(&key.0).is_short(len) {
+            self.send_result(cx, key, need);
+        }
+        self.confirm_early(cx, &key.0, handler, deadline - received);
     }
 
     /// Returns true if a live member waits for a handler.
@@ -182,25 +260,38 @@ impl Server {
         Some(running)
     }
 
-    fn finish(
-        &mut self,
-        cx: &mut Context<'_>,
-        key: &Key,
-        result: Body<'_>,
-        deadline: Instant,
-        need: Need,
-    ) {
+    fn store(&mut self, cx: &mut Context<'_>, key: &Key, result: Body<'_>, deadline: Instant) {
         let (mut frame, has_run) = (frame::encode(key.1, result), result != BUSY);
         self.make_room(frame.len());
         if has_run && self.result_bytes + frame.len() > MAX_UNSENT_BYTES {
             frame = frame::encode(key.1, Body::Result(Err(Decline::Failed)));
+        }
+        if !cx.path(&key.0).is_short(frame.len()) {
+            // Two checks for each new result keep up with any rate.
+            self.drop_arrived(2);
+            self.long_results.push_back((deadline, key.clone()));
+            let next_sweep = *self.next_sweep.get_or_insert(cx.now() + SWEEP_PAUSE);
+            cx.wake_at(next_sweep);
         }
         self.result_bytes += frame.len();
         self.result_ends.insert((deadline, key.clone()));
         let stored = Stored { frame, has_run, parcel: Parcel::default() };
         self.results.insert(key.clone(), stored);
         cx.wake_at(deadline);
-        self.send_result(cx, key, need);
+    }
+
+    /// Checks so many long results. One that has arrived is never sent again, and so is dropped.
+    fn drop_arrived(&mut self, count: usize) {
+        for _ in 0..count {
+            let Some(entry) = self.long_results.pop_front() else { return };
+            match self.results.get(&entry.1).filter(|_| self.result_ends.contains(&entry)) {
+                Some(it) if it.parcel.has_arrived() => self.drop_result(&entry),
+                Some(it) if it.parcel.is_waiting() || it.parcel.is_under_way() => {
+                    self.long_results.push_back(entry);
+                }
+                _ => {}
+            }
+        }
     }
 
     /// Drops results that were sent, until one of `len` bytes fits.
@@ -260,7 +351,9 @@ impl Server {
         let now = cx.now();
         while let Some((_, key)) = self.running_ends.first().filter(|(end, _)| *end <= now).cloned()
         {
-            self.end_running(&key);
+            if let Some(Running { handler, received, .. }) = self.end_running(&key) {
+                self.slow_handlers.record(handler, now - received, 0);
+            }
         }
         while let Some(entry) = self.result_ends.first().filter(|(end, _)| *end <= now).cloned() {
             if let Some(result) = self.results.get(&entry.1) {
@@ -269,8 +362,15 @@ impl Server {
             self.drop_result(&entry);
         }
         self.send_waiting(cx);
+        if self.next_sweep.is_some_and(|due| due <= now) {
+            self.drop_arrived(self.long_results.len());
+            self.next_sweep = (!self.long_results.is_empty()).then(|| now + SWEEP_PAUSE);
+        }
         let next = self.running_ends.first().into_iter().chain(self.result_ends.first());
-        next.map(|(end, _)| *end).chain(self.delivery.handle_timeout(cx)).min()
+        next.map(|(end, _)| *end)
+            .chain(self.next_sweep)
+            .chain(self.delivery.handle_timeout(cx))
+            .min()
     }
 
     #[cfg(feature = "model")]

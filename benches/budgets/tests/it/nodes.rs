@@ -92,3 +92,27 @@ fn member_has_no_copies_until_they_are_read() {
     // Sizes differ between platforms. `.ci/budgets/figures` compares the exact ones.
     assert!(stored <= MAX_FURTHER_MEMBER && stored < copies, "{stored} and {copies} bytes");
 }
+
+#[test]
+fn answers_that_have_arrived_leave_the_heap() {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.enable_time().start_paused(true).build().unwrap();
+    let network = Network::new();
+    let [server, caller] = [1, 2].map(|host| {
+        runtime.block_on(async {
+            let transport = network.bind(([10, 0, 0, host], 7946).into()).unwrap();
+            let node = Node::builder().name(format!("n{host}")).transport(transport);
+            let node = node.join(["10.0.0.1:7946"]).spawn().await.unwrap();
+            node.joined().await.unwrap();
+            node
+        })
+    });
+    let requests = async {
+        server.handle_requests("get", async |_| Ok(vec![1; 64 << 10]));
+        for _ in 0..200 {
+            caller.request("n1", "get", "").await.unwrap();
+        }
+    };
+    let heap = kept(measure(|| runtime.block_on(requests)));
+    assert!(heap < 1 << 20, "{heap} bytes");
+}

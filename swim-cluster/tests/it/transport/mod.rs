@@ -11,4 +11,5 @@ mod packets;
 #[cfg(feature = "kv")]
 mod paths;
 mod requests;
+mod slow_handlers;
 mod sockets;

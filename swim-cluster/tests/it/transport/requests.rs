@@ -164,9 +164,9 @@ async fn handlers_run_side_by_side_up_to_a_limit() {
     let started = Instant::now();
     assert_eq!(burst(&nodes[1], 256, 10).await, []);
     assert!(started.elapsed() < 6 * SECOND);
-    let errors = burst(&nodes[1], 1_000, 10).await;
+    let errors = burst(&nodes[1], 1_256, 10).await;
     assert!(errors.len() > 400 && errors.iter().all(|it| *it == RequestError::Overloaded));
-    assert_eq!(calls.load(Relaxed), 256 + 1_000 - errors.len(), "a rejected request has not run");
+    assert_eq!(calls.load(Relaxed), 256 + 1_256 - errors.len(), "a rejected request has not run");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,102 @@
+//! Requests to a handler that waits, as for a database. Virtual time.
+
+use std::time::Duration;
+
+use swim_cluster::{Node, Options, Request, RequestError};
+use swim_transport::Network;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::support::{addr, alive, builder};
+
+const MS: Duration = Duration::from_millis(1);
+
+/// The requests of each caller.
+#[derive(Clone, Copy)]
+struct Load {
+    count: u32,
+    pause: Duration,
+    timeout: Duration,
+    answer_len: usize,
+}
+
+const BURST: Load =
+    Load { count: 1_000, pause: Duration::ZERO, timeout: Request::TIMEOUT, answer_len: 100 };
+
+/// Starts `n1`, whose handler has given one short answer, and the callers. A round trip takes 2 ms.
+async fn start(network: &Network, callers: u8, work: Duration) -> Vec<Node> {
+    let mut nodes = Vec::new();
+    for number in 1..=callers + 1 {
+        let options = Options { seed: Some(1), boot_epoch: 1, ..Options::lan() };
+        nodes.push(builder(network, number).options(options).spawn().await.unwrap());
+        network.set_delay(addr(number), MS);
+    }
+    alive(&nodes[0], nodes.len()).await;
+    nodes[0].handle_requests("get", async move |request| {
+        sleep(work).await;
+        Ok(vec![1; str::from_utf8(request.payload())?.parse()?])
+    });
+    sleep(3_000 * MS).await;
+    nodes[1].request("n1", "get", "10").await.unwrap();
+    nodes
+}
+
+/// Returns the sorted times of the answers, and the errors.
+async fn run(callers: &[Node], load: Load) -> (Vec<Duration>, Vec<RequestError>) {
+    let mut all = JoinSet::new();
+    for (caller, number) in callers.iter().flat_map(|it| (0..load.count).map(|n| (it.clone(), n))) {
+        all.spawn(async move {
+            sleep(load.pause * number).await;
+            let (start, payload) = (Instant::now(), load.answer_len.to_string());
+            let result = caller.request_with_timeout("n1", "get", payload, load.timeout).await;
+            result.map(|_| start.elapsed())
+        });
+    }
+    let results = all.join_all().await;
+    let mut times = Vec::from_iter(results.iter().flatten().copied());
+    times.sort();
+    (times, results.into_iter().filter_map(Result::err).collect())
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_caller_uses_all_calls_of_a_handler() {
+    let nodes = start(&Network::new(), 1, 100 * MS).await;
+    let (burst, errors) = run(&nodes[1..], BURST).await;
+    assert!(errors.is_empty() && burst[999] < 450 * MS, "{:?}", burst.last());
+    let (steady, errors) = run(&nodes[1..], Load { count: 2_000, pause: MS / 2, ..BURST }).await;
+    assert!(errors.is_empty() && steady[1_000] < 110 * MS, "{:?}", steady.get(1_000));
+}
+
+#[tokio::test(start_paused = true)]
+async fn bursts_of_several_callers_wait_their_turn() {
+    let nodes = start(&Network::new(), 6, 40 * MS).await;
+    let load = Load { count: 300, ..BURST };
+    let latecomers = async {
+        sleep(20 * MS).await;
+        run(&nodes[2..], load).await
+    };
+    let (first, others) = tokio::join!(run(&nodes[1..2], load), latecomers);
+    assert_eq!((first.1, others.1), (vec![], vec![]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn lasting_overload_lets_no_request_time_out() {
+    for timeout in [2_500 * MS, 5_500 * MS, 20_000 * MS] {
+        let nodes = start(&Network::new(), 2, 1_000 * MS).await;
+        let (times, errors) = run(&nodes[1..], Load { pause: 3 * MS, timeout, ..BURST }).await;
+        assert!(times.len() >= 3 * 256 && !errors.is_empty(), "{timeout:?}");
+        assert!(errors.iter().all(|it| *it == RequestError::Overloaded), "{timeout:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn grown_answers_delay_no_probe() {
+    let network = Network::new();
+    let nodes = start(&network, 2, 150 * MS).await;
+    network.set_rate(addr(1), Some(8_000_000));
+    let (_, errors) = run(&nodes[1..2], Load { count: 2_000, answer_len: 1_100, ..BURST }).await;
+    assert_eq!(errors, []);
+    for node in &nodes {
+        assert_eq!(node.info().await.unwrap().stats.suspicions, 0);
+    }
+}
