@@ -9,8 +9,8 @@ use crate::event::IncomingQuery;
 
 /// Maximum number of queries. A further one replaces the oldest.
 const MAX_QUERIES: usize = 1_024;
-/// Time by which an answer precedes the leave message. Nothing confirms an answer, and a leave
-/// message that overtakes it ends the wait of the asking member.
+/// Time by which an answer precedes the leave message. A leave message that overtakes the
+/// answer ends the wait of the asking member.
 const HEAD_START: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]

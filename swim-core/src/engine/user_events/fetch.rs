@@ -186,7 +186,7 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Arms the timer for `due`, unless it fires before.
-    fn arm_fetch<O: Output<P>>(&mut self, now: Time, due: Time, out: &mut O) {
+    pub(super) fn arm_fetch<O: Output<P>>(&mut self, now: Time, due: Time, out: &mut O) {
         if self.cx.deadlines.deadline(Timer::Fetch).is_none_or(|at| at > due) {
             self.cx.arm(Timer::Fetch, now, due.since(now), out);
         }

@@ -292,8 +292,10 @@ impl Generator {
     }
 
     fn add_work(&mut self) {
-        let work =
-            self.rng.pick(&[Work::Metadata, Work::Keys, Work::Keys, Work::Event, Work::Request]);
+        // A query is an event too.
+        let event =
+            if self.schedule.steps.len().is_multiple_of(2) { Work::Event } else { Work::Query };
+        let work = self.rng.pick(&[Work::Metadata, Work::Keys, Work::Keys, event, Work::Request]);
         let bytes = match work {
             Work::Metadata => self.rng.pick(&[0, 10, 400]),
             _ => {

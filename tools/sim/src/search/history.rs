@@ -44,6 +44,8 @@ pub(super) struct Process {
     pub(super) received: BTreeMap<u64, Vec<Time>>,
     pub(super) requests: Vec<Request>,
     pub(super) events: Vec<SentEvent>,
+    /// The answers to its queries: the number of each, and the name of the member.
+    pub(super) answers: BTreeSet<(u64, String)>,
 }
 
 /// The state of an agent as its clients see it.
@@ -55,12 +57,13 @@ pub(super) struct Marks {
     pub(super) is_stale: bool,
 }
 
-/// An event that a process has accepted from its user.
+/// An event or a query that a process has accepted from its user.
 #[derive(Debug, PartialEq)]
 pub(super) struct SentEvent {
     pub(super) number: u64,
     pub(super) sent: Time,
     pub(super) bytes: u32,
+    pub(super) is_query: bool,
 }
 
 /// A request that a process has sent.

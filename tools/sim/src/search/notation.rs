@@ -42,6 +42,7 @@ const WORK: Words<Work> = &[
     ("metadata", Work::Metadata),
     ("keys", Work::Keys),
     ("event", Work::Event),
+    ("query", Work::Query),
     ("request", Work::Request),
 ];
 

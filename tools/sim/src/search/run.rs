@@ -307,7 +307,8 @@ impl Run<'_> {
             let request = |result| Request { number, sent, bytes, receiver: job.receiver, result };
             match submitted {
                 Some(Submitted::Event) => {
-                    site.process(host).events.push(SentEvent { number, sent, bytes });
+                    let is_query = work == Work::Query;
+                    site.process(host).events.push(SentEvent { number, sent, bytes, is_query });
                 }
                 Some(Submitted::Request(Ok(id))) => site.record_request(host, id, request(None)),
                 Some(Submitted::Request(Err(error))) => {

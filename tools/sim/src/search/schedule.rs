@@ -146,6 +146,7 @@ pub(super) enum Work {
     Metadata,
     Keys,
     Event,
+    Query,
     Request,
 }
 

@@ -1,7 +1,7 @@
 //! The hosts of a run: they configure their members as the agent does, keep their data directories,
 //! and record their events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -9,7 +9,7 @@ use swim_core::{MemberIdx, MemberState, Time};
 use swim_kv::{Limits, Replicator};
 use swim_node::stored::{Change, Stored};
 use swim_node::swim_wire::seal::{Algorithm, Key, Keyring, Mode, Seal};
-use swim_node::{Config, Event, RequestError, RequestId};
+use swim_node::{Config, Event, Reply, RequestError, RequestId};
 
 use super::history::{History, Listing, Process, Request};
 use super::schedule::{Action, Comeback, Ending, Schedule, Work};
@@ -116,6 +116,7 @@ impl<'a> Site<'a> {
             received: BTreeMap::new(),
             requests: Vec::new(),
             events: Vec::new(),
+            answers: BTreeSet::new(),
         });
         node
     }
@@ -224,6 +225,12 @@ impl Observer<WholeNode> for Site<'_> {
                     by: event.by.clone(),
                 }),
                 Event::User(event) => self.record_work(now, at, &event.payload),
+                Event::Query(query) => self.record_work(now, at, &query.event.payload),
+                Event::Reply(_, Reply::Answer { from, payload }) => {
+                    let is_first =
+                        self.process(at).answers.insert((number_of(payload), from.clone()));
+                    assert!(is_first, "{} gets an answer of {from} twice", at.0);
+                }
                 Event::Request(request) => self.record_work(now, at, &request.payload),
                 Event::Response(id, result) => {
                     self.record_response(at, *id, result.clone().map(|it| number_of(&it)));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use swim_core::UserQuery;
 use swim_kv::{Batch, Replicator};
 use swim_node::{NodeCore, RequestError, RequestId};
 
@@ -65,6 +66,10 @@ impl Job {
                     .send_event(now, NAME.to_owned(), payload)
                     .is_ok()
                     .then_some(Submitted::Event);
+            }
+            Work::Query => {
+                let query = UserQuery { payload, timeout: REQUEST_TIMEOUT, ..UserQuery::new(NAME) };
+                return core.start_query(now, query).is_ok().then_some(Submitted::Event);
             }
             Work::Request => {
                 let sent = core.request(now, receiver, (NAME, &payload), REQUEST_TIMEOUT);

@@ -72,6 +72,14 @@ impl Agent {
         if status.success() { Ok(()) } else { Err(format!("`{command}` has failed").into()) }
     }
 
+    /// Runs `swim query`, and returns the number of its answers.
+    pub(crate) fn query(&self) -> Outcome<usize> {
+        let mut command = Command::new(self.command.get_program());
+        command.env_clear().args(["query", "load", &format!("--http-addr={}", self.http)]);
+        let lines = String::from_utf8(command.output()?.stdout)?;
+        Ok(lines.lines().filter(|line| line.starts_with("answer ")).count())
+    }
+
     pub(crate) fn metric(&self, name: &str) -> Outcome<f64> {
         number(&clients::get(self.http, "/metrics")?, &format!("{name} "))
     }

@@ -1,5 +1,5 @@
 //! The bursts that grow with the cluster, on a real kernel: each member sends its packets to an agent
-//! that joins, restarts at once after a crash, or returns from a pause.
+//! that joins, restarts at once after a crash, returns from a pause, or sends a query.
 //!
 //! The agent must be ready in time, suspect nobody, and answer the routine probes of the members.
 
@@ -39,12 +39,14 @@ enum Burst {
     Restart(u64),
     Pause(u64),
     Return(u64),
+    /// It has the ID of the query instead.
+    Query(u64),
 }
 
 /// The packets of the members that the agent has not answered.
 #[derive(Debug, Default)]
 struct Failures {
-    /// Validations of its address, and checks of its crash.
+    /// Validations of its address, checks of its crash, and answers to its query.
     checks: u32,
     /// Each makes it a suspect in the view of one member.
     first_probes: u32,
@@ -101,6 +103,16 @@ pub(crate) fn measure(
     send(mirror, members.clone(), Burst::Pause(incarnation))?;
     agent.signal("CONT")?;
     report("return from a pause", &agent, Burst::Return(incarnation), Instant::now(), earlier)?;
+
+    let (start, earlier) = (Instant::now(), suspicions(&agent)?);
+    let (answers, took) = thread::scope(|scope| -> Outcome<_> {
+        let query = scope.spawn(|| agent.query().map(|answers| (answers, start.elapsed())));
+        wait_for("the query", || Ok(mirror.query.load(Relaxed) != 0))?;
+        report("query", &agent, Burst::Query(mirror.query.load(Relaxed)), start, earlier)?;
+        query.join().expect("the query does not panic")
+    })?;
+    table.row("  missing answers", members.len().saturating_sub(answers) as f64, "", Some(0.0));
+    table.row("  until the last answer", took.as_secs_f64(), "s", None);
     Ok(agent)
 }
 
@@ -139,6 +151,7 @@ async fn take_part(
     match burst {
         Burst::Join => return Ok((!member.validate().await?).into()),
         Burst::Restart(incarnation) => return Ok((!member.check_crash(incarnation).await?).into()),
+        Burst::Query(id) => return Ok((!member.answer(id).await?).into()),
         Burst::Return(incarnation) => member.report_death(incarnation)?,
         Burst::Pause(incarnation) => {
             for _ in 0..SECONDS_TO_VERDICT {

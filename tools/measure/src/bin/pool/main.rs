@@ -10,7 +10,8 @@
 //! it misses a goal, or if its counts of members and instances are wrong at the end.
 //!
 //! With `--bursts`, 10,000 members do not change. They send the agent their [`bursts`] when it joins,
-//! restarts after a crash, and returns from a pause. That needs `ulimit -n` above their number.
+//! restarts after a crash, returns from a pause, and sends a query. That needs `ulimit -n` above
+//! their number.
 //!
 //! It needs Linux, where the loopback has all addresses of 127.0.0.0/8.
 #![forbid(unsafe_code)]
@@ -42,7 +43,7 @@ struct Arguments {
     /// Use a small cluster, and check only that the agent follows it
     #[arg(long)]
     quick: bool,
-    /// Measure the bursts at a join, a restart and a pause instead
+    /// Measure the bursts at a join, a restart, a pause and a query instead
     #[arg(long)]
     bursts: bool,
     /// The program

@@ -26,6 +26,10 @@ const RELAY_DELAY: Duration = Duration::from_millis(100);
 const RELAY_TIME: Duration = Duration::from_millis(275);
 const RELAYS: usize = 3;
 const STREAM_TIMEOUT: Duration = Duration::from_secs(5);
+/// The mean wait for the receipt of an answer, and the repeat that goes by stream.
+const RECEIPT_WAIT: Duration = Duration::from_millis(400);
+const STREAM_REPEAT: u32 = 6;
+const MAX_REPEATS: u32 = 8;
 
 static NEXT_SEQ: AtomicU64 = AtomicU64::new(1 << 40);
 
@@ -84,6 +88,27 @@ impl Member {
     /// Sends its death to a member that has returned.
     pub(crate) fn report_death(&self, incarnation: u64) -> Outcome {
         self.send(&[self.accusation(MemberState::Dead, incarnation)])
+    }
+
+    /// Acknowledges and answers a query. Returns true if the receipt has come.
+    pub(crate) async fn answer(&self, query: u64) -> Outcome<bool> {
+        let responses = [None, Some(b"0.7".to_vec())].map(|payload| {
+            let (from, to) = (MemberId(mirror::name(self.host)), self.agent_name());
+            GossipMessage::QueryAnswer { query, from, to, relay: false, payload, declined: None }
+        });
+        for repeat in 0..=MAX_REPEATS {
+            let wait = sleep(RECEIPT_WAIT);
+            if repeat == STREAM_REPEAT {
+                self.ask_by_stream(&responses).await?;
+            } else {
+                self.send(&responses)?;
+            }
+            wait.await;
+            if self.mirror.receipts().contains(&self.host) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Runs a routine probe. Returns false if it would end in a suspicion.

@@ -48,6 +48,10 @@ pub(crate) struct Mirror {
     pub(crate) incarnation: AtomicU64,
     /// The sequence numbers of the members' own pings that have no ack yet.
     open_pings: Mutex<HashSet<u64>>,
+    /// The ID of the measured agent's query, or 0.
+    pub(crate) query: AtomicU64,
+    /// The members that have got the receipt of their answer.
+    receipts: Mutex<HashSet<IpAddr>>,
     port: u16,
     socket: UdpSocket,
     state: UdpSocketState,
@@ -82,14 +86,28 @@ impl Mirror {
         let free = |host| TcpListener::bind((host, 0))?.local_addr();
         let (agents, codec) =
             ([free("127.99.0.1")?, free("127.99.0.2")?], ProtobufCodec::new("swim")?);
-        let (first_live, incarnation, open_pings) = Default::default();
-        let mirror =
-            Self { agents, first_live, incarnation, open_pings, port, socket, state, codec };
+        let (first_live, incarnation, open_pings, query, receipts) = Default::default();
+        let mirror = Self {
+            agents,
+            first_live,
+            incarnation,
+            open_pings,
+            query,
+            receipts,
+            port,
+            socket,
+            state,
+            codec,
+        };
         Ok((Arc::new(mirror), listener))
     }
 
     pub(crate) fn open_pings(&self) -> MutexGuard<'_, HashSet<u64>> {
         self.open_pings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn receipts(&self) -> MutexGuard<'_, HashSet<IpAddr>> {
+        self.receipts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn address(&self, member: u32) -> SocketAddr {
@@ -188,9 +206,15 @@ impl Mirror {
         Ok(())
     }
 
-    /// Notes the acks and the incarnation that the bursts need.
-    fn note(&self, message: &GossipMessage) {
+    /// Notes what the bursts need from a message to a member.
+    fn note(&self, message: &GossipMessage, member: IpAddr) {
         match message {
+            GossipMessage::Notices { notices } => {
+                notices.iter().for_each(|it| self.query.store(it.stamp.id, Relaxed));
+            }
+            Nack { seq, .. } if *seq == self.query.load(Relaxed) => {
+                self.receipts().insert(member);
+            }
             Ack { seq, .. } | GossipMessage::LocatedAck { seq, .. } => {
                 self.open_pings().remove(seq);
             }
@@ -212,14 +236,14 @@ impl Mirror {
     ) -> Outcome<(Vec<GossipMessage>, BytesMut)> {
         let (own, mut messages) = (MemberId(name(member)), Vec::new());
         self.codec.decode(packet, &mut messages)?;
-        messages.iter().for_each(|message| self.note(message));
+        messages.iter().for_each(|message| self.note(message, member));
         let answers = messages.iter().filter_map(|message| answer(message, &own)).collect();
         messages.retain_mut(|message| match message {
             Ping { from, .. } | SyncRequest { from } | Held { from, .. } => {
                 from.clone_from(&own);
                 true
             }
-            Ack { .. } | GossipMessage::LocatedAck { .. } | PingReq { .. } => false,
+            Ack { .. } | GossipMessage::LocatedAck { .. } | PingReq { .. } | Nack { .. } => false,
             _ => true,
         });
         let mut reflected = self.packet(&messages, None);

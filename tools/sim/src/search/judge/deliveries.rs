@@ -1,6 +1,6 @@
 //! No process receives a request or an event twice. A request runs only at its receiver, and ends
-//! with that receiver's answer or with an error. Between members that are well, requests succeed
-//! and events arrive.
+//! with that receiver's answer or with an error. Between members that are well, requests succeed,
+//! events arrive, and queries get their answers.
 
 use std::time::Duration;
 
@@ -37,7 +37,10 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Viol
         let requests = process.requests.iter();
         violations.extend(requests.filter_map(|it| judge_request(paths, history, process, it)));
         let events = process.events.iter();
-        violations.extend(events.filter_map(|it| judge_event(paths, history, process, it)));
+        violations.extend(events.filter_map(|it| {
+            judge_event(paths, history, process, it)
+                .or_else(|| judge_answers(paths, history, process, it))
+        }));
     }
     violations
 }
@@ -89,7 +92,7 @@ fn judge_event(
     sender: &Process,
     event: &SentEvent,
 ) -> Option<Violation> {
-    let SentEvent { number, sent, bytes } = *event;
+    let SentEvent { number, sent, bytes, .. } = *event;
     let mut without = history.processes().filter(|it| !it.received.contains_key(&number));
     let observer = without.find(|it| are_well(paths, [sender, it], sent, bytes))?.host;
     let text = format!("{} lacks the event that {} sent at {sent}", observer.0, sender.host.0);
@@ -102,12 +105,34 @@ fn judge_event(
     })
 }
 
-/// Returns true if an event may still be on its way to a process.
+fn judge_answers(
+    paths: &Paths<'_>,
+    history: &History,
+    asker: &Process,
+    query: &SentEvent,
+) -> Option<Violation> {
+    let SentEvent { sent, bytes, .. } = *query;
+    let mut silent = history.processes().filter(|it| lacks_answer(asker, query, it));
+    let subject = silent.find(|it| are_well(paths, [asker, it], sent, bytes))?.host;
+    let (observer, at) = (asker.host, sent + DELIVERY);
+    let text = format!("the query of {} at {sent} lacks the answer of {}", observer.0, subject.0);
+    Some(Violation { kind: Kind::LostAnswer, at, observer, subject, text })
+}
+
+fn lacks_answer(asker: &Process, query: &SentEvent, member: &Process) -> bool {
+    query.is_query && !asker.answers.contains(&(query.number, member.name.clone()))
+}
+
+/// Returns true if an event or an answer may still be on its way to a process.
 pub(in crate::search) fn awaits_event(history: &History, now: Time) -> bool {
-    let events = history.processes().flat_map(|process| &process.events);
-    events.filter(|event| now < event.sent + DELIVERY).any(|event| {
+    let events =
+        history.processes().flat_map(|sender| sender.events.iter().map(move |it| (sender, it)));
+    events.filter(|(_, event)| now < event.sent + DELIVERY).any(|(sender, event)| {
         let mut receivers = history.processes().filter(|it| it.is_running(event.sent));
-        receivers.any(|it| it.is_running(now) && !it.received.contains_key(&event.number))
+        receivers.any(|it| {
+            it.is_running(now)
+                && (!it.received.contains_key(&event.number) || lacks_answer(sender, event, it))
+        })
     })
 }
 

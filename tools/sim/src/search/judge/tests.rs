@@ -31,6 +31,7 @@ fn process(host: u32, started: u64, comeback: Comeback) -> Process {
         received: Default::default(),
         requests: Vec::new(),
         events: Vec::new(),
+        answers: [].into(),
     }
 }
 
@@ -199,7 +200,12 @@ fn request_runs_once_at_its_receiver() {
 #[test]
 fn event_reaches_each_member_that_is_well() {
     let mut history = formed();
-    history.hosts[0][0].events.push(SentEvent { number: 7, sent: second(20), bytes: 0 });
+    history.hosts[0][0].events.push(SentEvent {
+        number: 7,
+        sent: second(20),
+        bytes: 0,
+        is_query: false,
+    });
     for host in &mut history.hosts[..3] {
         host[0].received.insert(7, vec![second(20)]);
     }

@@ -39,6 +39,8 @@ pub(in crate::search) enum Kind {
     WrongResult,
     /// An event did not arrive, although its sender and its receiver were well.
     LostEvent,
+    /// A query lacked an answer, although the two members were well.
+    LostAnswer,
     /// Nobody led, or several members did.
     WrongLead,
     /// A member panicked, or was in a busy loop.
