@@ -68,3 +68,23 @@ fn seed_that_is_put_off_starts_no_cluster() {
     join.handle_timeout(start + ANSWER_TIMEOUT * 3 / 2);
     assert!(join.has_joined(), "the other seed has fallen silent");
 }
+
+#[test]
+fn one_of_short_and_full_name_is_enough() {
+    let (short, full) = ("swim.shop.svc:7946", "swim.shop.svc.cluster.local.:7946");
+    for (own, other, is_enough) in [
+        (short, full, true),
+        (full, short, true),
+        (short, "swim.shop.svc2:7946", false),
+        (short, "swim.shop.svc.cluster.local:7947", false),
+        ("db:7946", "db.other-site:7946", false),
+    ] {
+        let start = Instant::now();
+        let mut join = join_of(&[own, other], start);
+        let lookups = vec![Lookup::new(own, Ok(vec![addr(OWN)])), unresolved(other)];
+        join.handle_lookup(lookups, true, true, nobody, start);
+        assert_eq!(join.has_joined(), is_enough, "{other}");
+        join.handle_timeout(start + ANSWER_TIMEOUT);
+        assert_eq!([!join.has_silent_seeds(), join.unanswered(true).is_empty()], [is_enough; 2]);
+    }
+}
