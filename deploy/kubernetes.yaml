@@ -45,6 +45,8 @@ metadata:
   name: swim
 spec:
   maxUnavailable: 1
+  # Pods that are not ready, as in a crash loop, do not block a drain.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {app.kubernetes.io/name: swim}
 ---
@@ -80,23 +82,26 @@ spec:
     matchLabels: {app.kubernetes.io/name: swim}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: swim}
+      labels:
+        app.kubernetes.io/name: swim
       annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "7373"
         prometheus.io/path: /metrics
+        prometheus.io/port: "7373"
+        prometheus.io/scrape: "true"
     spec:
       # On SIGTERM the agent leaves the cluster, within 5 s.
       terminationGracePeriodSeconds: 15
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # fsGroup is the group of all volumes. Other users must not read the token and the keyring.
+      # Remove the three IDs if your platform assigns them, as OpenShift does.
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        # Group of all volumes. Other users must not read the token and the keyring.
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -118,13 +123,9 @@ spec:
             - --bind=$(POD_IP)
             # The short name could resolve outside of the cluster while the Service has no address.
             - --join=swim.$(POD_NAMESPACE).svc:7946
-            # A new pod that reaches no other agent stays unready, which stops a rollout.
-            - --wait-for-silent-seeds
-            # Ends the alerts for a member that is lost with its node, and never returns.
-            - --failed-retention=15m
+            # With `ndots` below 3, only the full name resolves. One of the two names is enough.
+            - --join=swim.$(POD_NAMESPACE).svc.cluster.local.:7946
             - --data-dir=/var/lib/swim
-            # Keys and services take up to five times this, which must fit into the memory limit.
-            - --kv-total-limit=16MiB
             # Encrypts all packets.
             - --keyring-file=/etc/swim/keyring
             # Commands in the pod use the first address, and the kubelet and Prometheus the second.
@@ -132,7 +133,6 @@ spec:
             - --http-addr=127.0.0.1
             - --http-addr=$(POD_IP)
             - --http-token-file=/etc/swim/token
-            - --log-format=json
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -142,6 +142,14 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             # Token for commands in the pod, such as `swim info`.
             - {name: SWIM_TOKEN_FILE, value: /etc/swim/token}
+            # A flag overrides each of the following settings.
+            - {name: SWIM_LOG_FORMAT, value: json}
+            # A new pod that reaches no other agent stays unready, which stops a rollout.
+            - {name: SWIM_WAIT_FOR_SILENT_SEEDS, value: "true"}
+            # Ends the alerts for a member that is lost with its node, and never returns.
+            - {name: SWIM_FAILED_RETENTION, value: 15m}
+            # Keys and services take up to five times this, which must fit into the memory limit.
+            - {name: SWIM_KV_TOTAL_LIMIT, value: 16MiB}
           ports:
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
             - {name: gossip-tcp, containerPort: 7946, protocol: TCP}
@@ -161,11 +169,13 @@ spec:
               memory: 128Mi
             requests:
               cpu: 10m
-              memory: 16Mi
+              memory: 32Mi
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: state, mountPath: /var/lib/swim}
             - {name: secrets, mountPath: /etc/swim, readOnly: true}

@@ -8,15 +8,15 @@ import subprocess
 from kubernetes_lib.images import BUSYBOX
 from kubernetes_lib.namespace import Namespace, Pod, until
 from lib.cargo import ROOT
-from lib.releases import RELEASES
+from lib.releases import RELEASES, Release
 
 HELM_INSTALL = "registry.example/swim\nkubectl rollout status statefulset/swim"
 # The last release whose manifest gave all clusters the name `swim`.
 OLD_RELEASE = next(it for it in RELEASES if it.version == "0.7.0")
 
 
-def old_manifest() -> str:
-    command = ["git", "show", f"{OLD_RELEASE.commit}:deploy/kubernetes.yaml"]
+def old_manifest(release: Release = OLD_RELEASE) -> str:
+    command = ["git", "show", f"{release.commit}:deploy/kubernetes.yaml"]
     return subprocess.check_output(command, cwd=ROOT, text=True)
 
 

@@ -24,6 +24,7 @@ from kubernetes_lib import (
     installations,
     network,
     nodes,
+    other_clusters,
     recipes,
 )
 from kubernetes_lib.cluster import Cluster
@@ -39,6 +40,9 @@ STEPS: tuple[Step, ...] = (
     installations.secrets,
     installations.upgrade,
     installations.daemonset,
+    other_clusters.older_chart,
+    other_clusters.dependency,
+    other_clusters.low_ndots,
     recipes.sidecar,
     recipes.embedded,
     failures.blocked_port,
@@ -76,7 +80,8 @@ def prepare(folder: Path) -> None:
     place = folder / "images"
     place.mkdir()
     images.write_agent(place, swim, (ROOT / "deploy/kubernetes.yaml").read_text())
-    images.write_agent(place, installations.OLD_RELEASE.build(), installations.old_manifest())
+    for release in (installations.OLD_RELEASE, other_clusters.FIRST_CHART):
+        images.write_agent(place, release.build(), installations.old_manifest(release))
     images.write_program(place, "registry.example/shop:1", example_of_checkout())
     images.write_program(place, addons.COREDNS, images.installed("coredns"))
     images.write_busybox(place)

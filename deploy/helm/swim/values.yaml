@@ -2,10 +2,15 @@
 # with the prefix `swim-` unless the release's name begins with `swim`. NAME is that name.
 # It can have 52 characters, and no dot.
 
+# Only for the `condition` of a parent chart.
+enabled: true
+
 image:
   repository: registry.example/swim
   # Default: the chart's appVersion.
   tag: ""
+  # Default: that of Kubernetes.
+  pullPolicy: ""
   # Names of Secrets with the credentials of a private registry.
   pullSecrets: []
 
@@ -15,6 +20,8 @@ replicas: 3
 
 # Name of the cluster. Default: NAME.NAMESPACE. Existing volumes refuse another name.
 cluster: ""
+# The DNS domain of Kubernetes. It matters only if pods have `ndots` below 3.
+clusterDomain: cluster.local
 
 # How long a dead member stays listed and raises alerts. SwimMembersMissing needs more than 5m.
 failedRetention: 15m
@@ -56,7 +63,19 @@ storage:
 
 # Set no CPU limit: a throttled agent misses probes and may be marked dead.
 resources:
-  requests: {cpu: 10m, memory: 16Mi}
+  requests: {cpu: 10m, memory: 32Mi}
   limits: {memory: 128Mi}
+
+podLabels: {}
+podAnnotations: {}
+# Both add to settings that meet the Pod Security level `restricted`. If your platform assigns the
+# IDs, as OpenShift does, set `podSecurityContext` or each ID to null.
+podSecurityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
+securityContext: {}
+
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
+affinity: {}
+# Default: a StatefulSet prefers different nodes. The default labelSelector selects the agents.
+topologySpreadConstraints: []

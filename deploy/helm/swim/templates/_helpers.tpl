@@ -28,3 +28,38 @@
 {{- define "swim.hasClientService" -}}
 {{ if or .Values.clientService.enabled (eq .Values.kind "DaemonSet") }}true{{ end }}
 {{- end }}
+
+{{- define "swim.scrapeAnnotations" -}}
+prometheus.io/scrape: "true"
+prometheus.io/port: "7373"
+prometheus.io/path: /metrics
+{{- end }}
+
+{{- define "swim.securityContext" -}}
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true }}
+{{- $_ := set $context "capabilities" (dict "drop" (list "ALL")) }}
+{{- mergeOverwrite $context (.Values.securityContext | default dict) | toYaml }}
+{{- end }}
+
+{{/*
+An upgrade from 0.8.0 with --reuse-values gets none of the later defaults of values.yaml, so they
+are repeated here. Otherwise a missing ID means that the user has removed it.
+*/}}
+{{- define "swim.podSecurityContext" -}}
+{{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- if lt (len (pick .Values "enabled" "clusterDomain" "priorityClassName")) 3 }}
+{{- $context = merge $context (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) }}
+{{- end }}
+{{- range $key, $value := .Values.podSecurityContext }}
+{{- $_ := set $context $key $value }}
+{{- if kindIs "invalid" $value }}{{ $_ := unset $context $key }}{{ end }}
+{{- end }}
+{{- toYaml $context }}
+{{- end }}
+
+{{/* Empty if the cluster has no agents of this release, of either kind. */}}
+{{- define "swim.hasAgents" -}}
+{{- range list "StatefulSet" "DaemonSet" }}
+{{- if lookup "apps/v1" . $.Release.Namespace (include "swim.name" $) }}true{{ end }}
+{{- end }}
+{{- end }}

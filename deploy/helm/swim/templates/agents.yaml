@@ -18,27 +18,40 @@ spec:
     matchLabels: {{ include "swim.labels" . }}
   template:
     metadata:
-      labels: {{ include "swim.labels" . }}
+      labels:
+        {{- $selector := dict "app.kubernetes.io/name" $name }}
+        {{- merge $selector (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      {{- $annotations := deepCopy (.Values.podAnnotations | default dict) }}
       {{- /* With both, Prometheus could scrape each agent twice. */}}
       {{- if not .Values.podMonitor.enabled }}
+      {{- $annotations = merge $annotations (include "swim.scrapeAnnotations" . | fromYaml) }}
+      {{- end }}
+      {{- with $annotations }}
       annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "7373"
-        prometheus.io/path: /metrics
+        {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
       # On SIGTERM the agent leaves the cluster, within 5 s.
       terminationGracePeriodSeconds: 15
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # fsGroup is the group of all volumes. Other users must not read the token and the keyring.
+      # Remove the three IDs if your platform assigns them, as OpenShift does.
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        # Group of all volumes. Other users must not read the token and the keyring.
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
-      {{- if $isStateful }}
+        {{- include "swim.podSecurityContext" . | nindent 8 }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
+      {{- if .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- $ownPods := dict "matchLabels" (dict "app.kubernetes.io/name" $name) }}
+        {{- range .Values.topologySpreadConstraints }}
+        - {{ set (deepCopy .) "labelSelector" (.labelSelector | default $ownPods) | toJson }}
+        {{- end }}
+      {{- else if $isStateful }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -62,6 +75,9 @@ spec:
         - name: swim
           # Built by deploy/Containerfile.
           image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+          {{- with .Values.image.pullPolicy }}
+          imagePullPolicy: {{ . }}
+          {{- end }}
           args:
             - agent
             # Keeps the clusters of two namespaces apart, even if they share a key. Existing
@@ -73,13 +89,13 @@ spec:
             - --bind=$(POD_IP)
             # The short name could resolve outside of the cluster while the Service has no address.
             - --join={{ $name }}.$(POD_NAMESPACE).svc:7946
-            # A new pod that reaches no other agent stays unready, which stops a rollout.
-            - --wait-for-silent-seeds
-            # Ends the alerts for a member that is lost with its node, and never returns.
-            - --failed-retention={{ .Values.failedRetention }}
+            {{- /* Before 0.9.0, a name that does not exist keeps a single agent unready. */}}
+            {{- if not (regexMatch "^v?0\\.[0-8]\\." (.Values.image.tag | default "")) }}
+            # With `ndots` below 3, only the full name resolves. One of the two names is enough.
+            {{- $domain := .Values.clusterDomain | default "cluster.local" | trimSuffix "." }}
+            - --join={{ $name }}.$(POD_NAMESPACE).svc.{{ $domain }}.:7946
+            {{- end }}
             - --data-dir=/var/lib/swim
-            # Keys and services take up to five times this, which must fit into the memory limit.
-            - --kv-total-limit=16MiB
             # Encrypts all packets.
             - --keyring-file=/etc/swim/keyring
             # Commands in the pod use the first address, and the kubelet and Prometheus the second.
@@ -90,7 +106,6 @@ spec:
             {{- if include "swim.hasClientService" . }}
             - --dns-listen=$(POD_IP)
             {{- end }}
-            - --log-format=json
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
@@ -108,6 +123,14 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             # Token for commands in the pod, such as `swim info`.
             - {name: SWIM_TOKEN_FILE, value: /etc/swim/token}
+            # A flag overrides each of the following settings.
+            - {name: SWIM_LOG_FORMAT, value: json}
+            # A new pod that reaches no other agent stays unready, which stops a rollout.
+            - {name: SWIM_WAIT_FOR_SILENT_SEEDS, value: "true"}
+            # Ends the alerts for a member that is lost with its node, and never returns.
+            - {name: SWIM_FAILED_RETENTION, value: {{ .Values.failedRetention }}}
+            # Keys and services take up to five times this, which must fit into the memory limit.
+            - {name: SWIM_KV_TOTAL_LIMIT, value: 16MiB}
           ports:
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
             - {name: gossip-tcp, containerPort: 7946, protocol: TCP}
@@ -135,9 +158,7 @@ spec:
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+            {{- include "swim.securityContext" . | nindent 12 }}
           volumeMounts:
             - {name: state, mountPath: /var/lib/swim}
             - {name: secrets, mountPath: /etc/swim, readOnly: true}
