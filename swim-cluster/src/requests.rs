@@ -14,7 +14,7 @@ use crate::handler_call::{Answer, Handler, Refusal};
 use crate::handler_queues::HandlerQueues;
 use crate::panics::{catch, catch_future};
 
-/// Maximum calls of one handler at a time. As many further requests wait, or twice as many.
+/// Maximum calls of one handler at a time. Twice as many further requests wait.
 const MAX_CALLS: usize = 256;
 
 /// A request that a [handler](crate::Node::handle_requests) receives.
@@ -56,18 +56,24 @@ pub(crate) struct Outcome {
     pub(crate) result: Result<Vec<u8>, Refusal>,
 }
 
-pub(crate) type RequestHandlers = HandlerQueues<IncomingRequest, { 2 * MAX_CALLS }>;
+/// A request in the queue of its handler.
+#[derive(Debug)]
+pub(crate) struct Queued {
+    request: Arc<IncomingRequest>,
+    /// Whether it has arrived in the second half of the queue. That half takes the further requests
+    /// that members send to a slow handler.
+    is_surplus: bool,
+}
+
+pub(crate) type RequestHandlers = HandlerQueues<Queued, { 2 * MAX_CALLS }>;
 
 /// Passes a request to its handler. Returns the reason to decline if none takes it.
 pub(crate) fn dispatch(
     handlers: &RequestHandlers,
     request: &Arc<IncomingRequest>,
 ) -> Result<(), Decline> {
-    // Any other request could time out in the second half of the queue.
-    if !request.may_wait && handlers.waiting(&request.name) >= MAX_CALLS {
-        return Err(Decline::Busy);
-    }
-    handlers.dispatch(&request.name, request)
+    let is_surplus = handlers.waiting(&request.name) >= MAX_CALLS;
+    handlers.dispatch(&request.name, Queued { request: Arc::clone(request), is_surplus })
 }
 
 /// Passes outcomes to the driver.
@@ -78,12 +84,12 @@ pub(crate) trait Reporter: Clone + Send + Sync + 'static {
 }
 
 /// Rejects the waiting requests when the task of their handler is aborted.
-struct Queue<R: Reporter>(mpsc::Receiver<Arc<IncomingRequest>>, R);
+struct Queue<R: Reporter>(mpsc::Receiver<Queued>, R);
 
 impl<R: Reporter> Drop for Queue<R> {
     fn drop(&mut self) {
         self.0.close();
-        while let Ok(request) = self.0.try_recv() {
+        while let Ok(Queued { request, .. }) = self.0.try_recv() {
             self.1.try_report(Outcome {
                 request,
                 result: Err(Refusal::Declined(Decline::NoHandler)),
@@ -105,39 +111,48 @@ impl<R: Reporter> Drop for Call<R> {
 
 /// Calls a handler for each request of a queue.
 pub(crate) fn run(
-    queue: mpsc::Receiver<Arc<IncomingRequest>>,
+    queue: mpsc::Receiver<Queued>,
     mut handler: Handler<Request>,
     reporter: impl Reporter,
 ) -> impl Future<Output = ()> + Send {
     let (mut queue, mut calls) = (Queue(queue, reporter), JoinSet::new());
     async move {
-        while let Some(request) = queue.0.recv().await {
+        // The time of the longest recent call.
+        let mut longest = Duration::ZERO;
+        while let Some(Queued { request, is_surplus }) = queue.0.recv().await {
             let deadline = Instant::from_std(request.deadline);
-            if deadline > Instant::now() {
+            if is_surplus && deadline < Instant::now() + longest + longest / 8 {
+                // The caller may retry after this error, but not after a timeout.
+                let result = Err(Refusal::Declined(Decline::Busy));
+                queue.1.report(Outcome { request, result }).await;
+            } else if deadline > Instant::now() {
                 let result = catch(|| handler.call(Request(Arc::clone(&request))));
                 let call = Call(Some(request), queue.1.clone());
                 calls.spawn(answer(call, result, deadline).in_current_span());
             }
-            while calls.try_join_next().is_some() {}
-            if calls.len() == MAX_CALLS {
-                calls.join_next().await;
+            let freed = if calls.len() == MAX_CALLS { calls.join_next().await } else { None };
+            for took in freed.into_iter().chain(std::iter::from_fn(|| calls.try_join_next())) {
+                longest = took.unwrap_or_default().max(longest * 63 / 64);
             }
         }
         while calls.join_next().await.is_some() {}
     }
 }
 
-/// Reports the result of a handler, which is `None` if it has panicked already.
+/// Reports the result of a handler, which is `None` if it has panicked already. Returns the time
+/// that the call has taken.
 async fn answer(
     mut call: Call<impl Reporter>,
     result: Option<impl Future<Output = Answer>>,
     deadline: Instant,
-) {
+) -> Duration {
+    let started = Instant::now();
     let result = timeout_at(deadline, async { catch_future(result?).await }).await;
-    let (Some(request), Ok(result)) = (call.0.take(), result) else { return };
+    let (Some(request), Ok(result)) = (call.0.take(), result) else { return started.elapsed() };
     let result = result.unwrap_or_else(|| {
         tracing::error!(request = %request.name.escape_debug(), "a request handler panicked");
         Err(Refusal::Declined(Decline::Failed))
     });
     call.1.report(Outcome { request, result }).await;
+    started.elapsed()
 }

@@ -89,6 +89,8 @@ pub(super) struct Server {
     waiting: BTreeMap<MemberId, VecDeque<u64>>,
     delivery: Delivery,
     slow_handlers: SlowHandlers,
+    /// Until then, the long answers to early requests may wait for streams.
+    early_backlog_end: Option<Instant>,
     /// The long results that are on their way, the oldest first, and when they are next searched.
     long_results: VecDeque<(Instant, Key)>,
     next_sweep: Option<Instant>,
@@ -99,7 +101,7 @@ impl Server {
     pub(super) fn handle_request(
         &mut self,
         cx: &mut Context<'_>,
-        mut request: IncomingRequest,
+        request: IncomingRequest,
         need: Need,
     ) {
         let key = (request.from.clone(), request.id);
@@ -107,7 +109,7 @@ impl Server {
         self.make_room(0);
         let is_full = self.running.len() >= MAX_RUNNING
             || self.running_bytes + bytes > MAX_RUNNING_BYTES
-            || self.has_too_many_unsent(&key.0);
+            || self.has_too_many_unsent(&key.0, cx.now());
         // `seen` forgets IDs, also those that are still in use.
         let is_in_use = self.running.contains_key(&key) || self.results.contains_key(&key);
         if self.results.len() >= 2 * MAX_RESULTS {
@@ -125,7 +127,6 @@ impl Server {
             let confirmation = Confirmation::None;
             self.running
                 .insert(key, Running { handler, received, deadline, bytes, need, confirmation });
-            request.may_wait = self.slow_handlers.get(handler, deadline - received).is_some();
             self.confirm_early(cx, &request.from, handler, deadline - received);
             cx.wake_at(request.deadline);
             cx.publish(Event::Request(request));
@@ -161,8 +162,10 @@ impl Server {
 
     /// Returns true if too many results wait for streams. A member that takes its results in time
     /// has a higher limit, so that a slow one cannot lock it out.
-    fn has_too_many_unsent(&self, member: &MemberId) -> bool {
-        let (results, bytes) = match self.waiting.contains_key(member) {
+    fn has_too_many_unsent(&self, member: &MemberId, now: Instant) -> bool {
+        // A member is not slow just because this node has let it send more.
+        let has_early_backlog = self.early_backlog_end.is_some_and(|end| now < end);
+        let (results, bytes) = match self.waiting.contains_key(member) && !has_early_backlog {
             true => (MAX_RESULTS, MAX_RESULT_BYTES),
             false => (2 * MAX_RESULTS, MAX_UNSENT_BYTES - MAX_RESULT_BYTES),
         };
@@ -209,7 +212,10 @@ impl Server {
         // instead, at the pace of its window.
         let has_grown =
             matches!(confirmation, Confirmation::Early { allowance } if len > allowance);
-        if !has_grown || !cx.path(&key.0).is_short(len) {
+        if !has_grown {
+            self.send_result(cx, key, need);
+        } else if !cx.path(&key.0).is_short(len) {
+            self.early_backlog_end = Some(deadline);
             self.send_result(cx, key, need);
         }
         self.confirm_early(cx, &key.0, handler, deadline - received);

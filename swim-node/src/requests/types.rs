@@ -26,9 +26,6 @@ pub struct IncomingRequest {
     pub payload: Vec<u8>,
     /// Time from which on the member waits no longer.
     pub deadline: Instant,
-    /// Whether the handler is slow, and the timeout covers several of its calls. Members send up to
-    /// 256 more of such requests at a time, so give them that many further places in your queue.
-    pub may_wait: bool,
     pub(super) id: u64,
 }
 

@@ -100,3 +100,10 @@ async fn grown_answers_delay_no_probe() {
         assert_eq!(node.info().await.unwrap().stats.suspicions, 0);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn burst_may_use_most_of_its_timeout() {
+    let nodes = start(&Network::new(), 1, 500 * MS).await;
+    let (_, errors) = run(&nodes[1..], Load { count: 1_200, timeout: 3_000 * MS, ..BURST }).await;
+    assert_eq!(errors, []);
+}
