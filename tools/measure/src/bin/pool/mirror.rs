@@ -212,7 +212,8 @@ impl Mirror {
             GossipMessage::Notices { notices } => {
                 notices.iter().for_each(|it| self.query.store(it.stamp.id, Relaxed));
             }
-            Nack { seq, .. } if *seq == self.query.load(Relaxed) => {
+            // The receipt of an answer inverts bit 1 of the ID.
+            Nack { seq, .. } if (seq ^ self.query.load(Relaxed)) >> 1 == 1 => {
                 self.receipts().insert(member);
             }
             Ack { seq, .. } | GossipMessage::LocatedAck { seq, .. } => {
