@@ -9,6 +9,7 @@ use swim_util::json::JsonText;
 
 use super::api::{self, Answer, Api};
 use super::bodies::{self, View};
+use super::nearness::Nearness;
 use super::watchers::Topic;
 use crate::view::index::Index;
 use crate::view::listing::{Listing, Listings};
@@ -20,16 +21,16 @@ pub(super) async fn datacenters(State(api): State<Api>, uri: Uri) -> Answer {
 
 pub(super) async fn nodes(State(api): State<Api>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["near", "node-meta", "filter"])?;
-    let body = |(), view: View| {
+    let body = |policy, view: View| {
         let mut names = view.member_names();
-        if parameters.prefers_own {
-            names.sort_by_key(|name| name != api.catalog.node().name());
+        if parameters.nearest_first {
+            names.sort_by_cached_key(|name| Nearness::of(name, &view.members, policy));
         }
         let row =
             move |name: String| Some(json!(view.node(&name, view.member(&name)?.address().ip())));
         Ok(bodies::list(parameters.filter.apply(names.into_iter().filter_map(row))?))
     };
-    api.answer(&parameters, Topic::Members, |_| (), body).await
+    api.answer(&parameters, Topic::Members, |index| index.policy, body).await
 }
 
 pub(super) async fn node(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {

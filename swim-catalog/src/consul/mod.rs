@@ -15,6 +15,7 @@ mod filter;
 mod health;
 mod health_rows;
 mod locks;
+mod nearness;
 mod parameters;
 mod refusal;
 mod rights;

@@ -25,8 +25,8 @@ pub(super) struct Parameters {
     pub(super) wait: Duration,
     /// Whether the client prefers an error to the answer of an isolated member.
     pub(super) is_consistent: bool,
-    /// Whether this member and its instances come first.
-    pub(super) prefers_own: bool,
+    /// Whether the nearest members and their instances come first.
+    pub(super) nearest_first: bool,
     pub(super) selection: Selection,
     pub(super) filter: Filter,
     /// Pairs that a member must have in its metadata.
@@ -94,7 +94,7 @@ impl Parameters {
                     parameters.selection.without_warnings = is_on()?;
                 }
                 ("tag", _) => parameters.selection.tags.push(value),
-                ("near", "_agent") => parameters.prefers_own = true,
+                ("near", "_agent") => parameters.nearest_first = true,
                 ("near", _) => return Err(invalid("only _agent")),
                 ("filter", _) if parameters.filter.is_set() => return Err(invalid("one filter")),
                 ("filter", _) => parameters.filter = Filter::parse(&value)?,
