@@ -16,6 +16,10 @@ use crate::queries::Patterns;
 use crate::state::data_dir::DataDir;
 use crate::stop_cause::StopCause;
 
+/// A fault of a custom transport, for the log and the conformance test.
+pub(crate) const NO_SIGNATURES: &str = "the transport has `authenticated_names`, but its `sign` \
+    returns `None`, so members drop this node's keys and events: implement `sign` and `verify`";
+
 /// Settings and resources of a running node.
 #[derive(Debug)]
 pub(crate) struct NodeContext {
@@ -34,6 +38,8 @@ pub(crate) struct NodeContext {
     pub(crate) max_members: usize,
     /// Whether the settings allow watches.
     pub(crate) crash_evidence: bool,
+    /// Whether the transport has the fault [`NO_SIGNATURES`].
+    pub(crate) lacks_signatures: bool,
     pub(crate) started_at: Instant,
     /// Set when the driver handles no more input.
     pub(crate) stop_cause: OnceLock<StopCause>,

@@ -117,14 +117,33 @@ async fn retry_while_in_use(
     }
 }
 
+/// Checks that QUIC's packets fit into the datagrams of `inner`. Otherwise each peer looks silent.
+fn check_room(inner: &impl Transport) -> io::Result<()> {
+    let room = inner.max_datagram();
+    if room >= PACKET.into() {
+        return Ok(());
+    }
+    let why = format!(
+        "QUIC needs datagrams of {PACKET} bytes, but the transport below it has a `max_datagram` of \
+         {room}"
+    );
+    Err(io::Error::new(io::ErrorKind::InvalidInput, why))
+}
+
 impl<T: Transport> QuicTransport<T> {
-    /// Sends QUIC packets as datagrams of another transport, which must carry 1,232 bytes. Its
-    /// streams are used for [watches](crate#watches), and while a cluster changes to QUIC. If it
-    /// panics in a task of QUIC, that counts as an error of this one call.
+    /// Sends QUIC packets as datagrams of another transport. Its streams are used for
+    /// [watches](crate#watches), and while a cluster changes to QUIC. If it panics in a task of
+    /// QUIC, that counts as an error of this one call.
+    ///
+    /// Its [`max_datagram`](Transport::max_datagram) must be at least 1,232. Otherwise this call
+    /// logs a warning, and each [`connect`](Transport::connect) fails with that cause.
     ///
     /// # Panics
     /// Outside of a Tokio runtime.
     pub fn over(inner: T, identity: Identity, mode: Mode) -> Self {
+        if let Err(error) = check_room(&inner) {
+            tracing::warn!("{error}");
+        }
         let inner = Arc::new(inner);
         let (plain_sender, plain) = mpsc::channel(MAX_DATAGRAMS);
         let (datagram_sender, datagrams) = mpsc::channel(MAX_DATAGRAMS);
@@ -268,6 +287,7 @@ impl<T: Transport> Transport for QuicTransport<T> {
             let usage = PlainUse::Outbound(Arc::clone(&self.mode));
             return Ok(QuicStream::plain(self.inner.connect(to).await?, usage));
         }
+        check_room(&*self.inner)?;
         let connection = self.shared.connect(canonical(to)).await?;
         let opened = connection.open_bi().await;
         let (send, receive) = opened.map_err(|error| Failure::from(&error).to_io_error())?;

@@ -35,6 +35,7 @@ use crate::error::CertificateProblem;
 /// | has streams that end with their process | [`reports_crashes`](Self::reports_crashes), [`watch_port`](Self::watch_port) | a crash is reported after 5 s, and not within 1 s |
 /// | keeps a connection to each peer | [`needs_handshakes`](Self::needs_handshakes), [`may_connect`](Self::may_connect), [`disconnect`](Self::disconnect) | all pairs of members connect |
 /// | authenticates peers | [`authenticated_names`](Self::authenticated_names), [`has_validated`](Self::has_validated) | a member can use any name |
+/// | has `authenticated_names` | [`sign`](Self::sign), [`verify`](Self::verify) | members drop all keys and events |
 /// | receives at several IPs | [`recv_with_destination`](Self::recv_with_destination) | QUIC over it may answer from the wrong IP |
 /// | has counters or a certificate | [`net_stats`](Self::net_stats), [`certificate_expiry`](Self::certificate_expiry) | the metrics lack them |
 ///

@@ -39,6 +39,7 @@ use tokio::time::sleep;
 use crate::builder::NodeBuilder;
 use crate::diagnostics::WatchState;
 use crate::node::Node;
+use crate::shared::NO_SIGNATURES;
 use datagrams::Taps;
 pub use report::{Check, Report};
 use report::{Finding, Outcome};
@@ -89,6 +90,10 @@ async fn run_nodes(
         let spawned = within(&failure, spawn(number, builder)).await?;
         let (node, tap) =
             spawned.map_err(|error| Finding::Failed(format!("{failure}: {error}")))?;
+        if node.context.lacks_signatures {
+            node.abort().await;
+            return Err(Finding::Failed(NO_SIGNATURES.to_owned()));
+        }
         delivery::echo_requests(&node);
         if let Some(tap) = tap {
             taps.add(tap);

@@ -6,7 +6,7 @@ use std::fmt;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Check {
-    /// Three nodes start.
+    /// Three nodes start. A transport that proves names can also [sign](crate::Transport::sign).
     Start,
     /// The nodes have different IPs. Otherwise this check is switched off, and the other checks
     /// cannot notice a wrong source address.

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::BytesMut;
 use swim_quic::{Identity, Mode, QuicTransport};
-use swim_transport::{Faulty, MemoryTransport, Network, Transport};
+use swim_transport::{Faulty, Hooked, Hooks, MemoryTransport, Network, Transport};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -380,4 +380,22 @@ fn order_and_repeats_of_revocations_are_ignored() {
     let identity = Authority::new().identity("a");
     let one = identity.clone().revoke(["*.east", "*.west"]);
     assert!(one == identity.revoke(["*.west", "*.east", "*.west"]));
+}
+
+struct Narrow;
+
+impl<T: Transport> Hooks<T> for Narrow {
+    fn max_datagram(&self, _: &T) -> usize {
+        PATH_MTU - 1
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_max_datagram_is_named() {
+    let (network, authority) = (Network::new(), Authority::new());
+    let _peer = quic(&network, 2, authority.identity("b"));
+    let inner = Hooked::new(network.bind(addr(1)).expect("a free address"), Narrow);
+    let narrow = QuicTransport::over(inner, authority.identity("a"), Mode::Require);
+    let Err(error) = narrow.connect(addr(2)).await else { panic!("it has connected") };
+    assert!(error.to_string().ends_with("has a `max_datagram` of 1231"), "{error}");
 }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use crate::support::sweep;
 use swim_cluster::conformance::{self, Check, Report};
@@ -52,6 +53,22 @@ async fn loss_of_large_data_is_named() {
     let large = [Check::LargeKeys, Check::LargeRequests, Check::LargeEvents];
     assert_eq!(report.failed(), large, "{report}");
     assert!(report.to_string().contains("60000 bytes did not get from n1 to n2"), "{report}");
+}
+
+struct WithoutSignatures;
+
+impl<T: Transport> Hooks<T> for WithoutSignatures {
+    fn authenticated_names(&self, _: &T, peer: SocketAddr) -> Option<Arc<[String]>> {
+        let number = (1..=3).find(|number| addr(*number) == peer);
+        Some(number.map(|number| format!("n{number}")).into_iter().collect())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn names_without_signatures_are_named() {
+    let report = run(|inner| Hooked::new(inner, WithoutSignatures)).await;
+    assert_eq!(report.failed(), [Check::Start], "{report}");
+    assert!(report.to_string().contains("implement `sign` and `verify`"), "{report}");
 }
 
 struct WithoutEvidence;

@@ -1,6 +1,8 @@
 //! Packets, links and requests over transports, and the conformance test.
 
 #[cfg(feature = "conformance")]
+mod address_book;
+#[cfg(feature = "conformance")]
 mod conformance;
 #[cfg(feature = "conformance")]
 mod conformance_datagrams;
