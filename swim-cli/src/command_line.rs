@@ -3,7 +3,7 @@
 use std::env;
 use std::ffi::OsString;
 
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, FromArgMatches};
 
 /// Parses a command line. An empty variable counts as not set, and an invalid one is named.
@@ -11,8 +11,33 @@ pub fn parse<C: FromArgMatches>(program: Command, line: &[OsString]) -> Result<C
     let mut command = without_unused_variables(program, line);
     match command.try_get_matches_from_mut(line) {
         Ok(matches) => C::from_arg_matches(&matches).map_err(|error| error.format(&mut command)),
-        Err(error) => Err(with_variable(error, &command, line)),
+        Err(error) => Err(flag_with_one_dash(&error, &command, line)
+            .unwrap_or_else(|| with_variable(error, &command, line))),
     }
+}
+
+/// Clap reads `-http-addr` as `-h` and further letters, and would print the help and succeed.
+/// Returns the error for such a flag.
+fn flag_with_one_dash(
+    error: &clap::Error,
+    program: &Command,
+    line: &[OsString],
+) -> Option<clap::Error> {
+    let (short, long) = match error.kind() {
+        ErrorKind::DisplayHelp => ("-h", "--help"),
+        ErrorKind::DisplayVersion => ("-V", "--version"),
+        _ => return None,
+    };
+    let mut words = line.iter().skip(1).map(|word| word.to_string_lossy());
+    let cause = words.find(|word| word.starts_with(short) || word == long)?;
+    if [short, long, "-help"].contains(&&*cause) {
+        return None;
+    }
+    // The value may be a secret.
+    let flag = cause.split('=').next()?.to_owned();
+    let mut error = clap::Error::new(ErrorKind::UnknownArgument).with_cmd(program);
+    error.insert(ContextKind::InvalidArg, ContextValue::String(flag));
+    Some(error)
 }
 
 /// Clap would check an overridden variable for a command, if the flag follows its subcommand.
@@ -59,6 +84,25 @@ pub fn flag_value<'a>(line: &'a [OsString], flag: &str) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_help_and_version_succeed_without_running() {
+        let program = Command::new("swim").version("1").subcommand(Command::new("info"));
+        for (line, code) in [
+            ("swim info -h", 0),
+            ("swim info -help", 0),
+            ("swim info --help -http-addr", 0),
+            ("swim help info", 0),
+            ("swim -V", 0),
+            ("swim info -http-addr=a:1", 2),
+            ("swim info -host a -h", 2),
+            ("swim -Verbose info", 2),
+        ] {
+            let words = Vec::from_iter(line.split(' ').map(OsString::from));
+            let error = parse::<()>(program.clone(), &words).unwrap_err();
+            assert_eq!(error.exit_code(), code, "{line}");
+        }
+    }
 
     #[test]
     fn flags_are_found_in_both_forms() {

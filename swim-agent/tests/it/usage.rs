@@ -102,6 +102,7 @@ fn flags_of_serf_and_consul_are_translated() {
         (&["--tag", "role=db"][..], "'--tag' found; tip: use --meta K=V"),
         (&["-tag", "role=db"], "'-tag' found; tip: use --meta K=V"),
         (&["-node=a"], "'-node' found; tip: use --name NAME"),
+        (&["-http-addr=127.0.0.1"], "'-http-addr' found; tip: flags begin with two dashes"),
         (&["-bind=127.0.0.1"], "'-bind' found; tip: flags begin with two dashes: --bind"),
         (&["--bootstrap-expect=3"], "leave it out"),
         (&["--encrypt", "x"], "--keyring-file"),
