@@ -8,7 +8,7 @@ import * as format from './format.js';
 import { rowOfMember, worstFirst } from './instances.js';
 import { enterMemberUrl, leaveMemberUrl, memberInUrl } from './route.js';
 import { escapePattern } from './store.js';
-import { chip } from './table.js';
+import { stateOf } from './table.js';
 
 /** Number of keys that the dialog shows, and of characters of each value. */
 const MAX_KEYS = 100;
@@ -122,7 +122,7 @@ function memberFacts(member) {
     ? `${seen}, unreachable since ${format.clock(member.unreachable_since)}` : seen;
   return el('dl', {},
     ...fact('Address', member.address),
-    ...fact('State', chip(member.state), ` for ${format.age(member.age_ms)}`),
+    ...fact('State', ...stateOf(member), ` for ${format.age(member.age_ms)}`),
     ...fact('Last seen', lastSeen),
     ...fact('Round trip', member.round_trip_ms === null ? 'not measured' : format.roundTrip(member.round_trip_ms)),
     ...fact('Datagrams', pathState(member.paths.datagram)),

@@ -122,7 +122,8 @@ function prepare(member) {
   member.receivedAt = performance.now();
   const pairs = Object.entries(member.metadata).map(([key, value]) => `${key}=${value}`);
   member.pairs = pairs;
-  member.filterText = [member.name, member.address, ...pairs].join('\n').toLowerCase();
+  member.filterText = [member.name, member.address, member.standby ? 'standby' : '', ...pairs]
+    .join('\n').toLowerCase();
   return member;
 }
 

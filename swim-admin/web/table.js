@@ -41,6 +41,11 @@ export function chip(state) {
   return el('span', { class: 'chip', 'data-state': state }, state ?? 'forgotten');
 }
 
+/** Returns the chip of a member's state, followed by a tag for a standby. */
+export function stateOf(member) {
+  return [chip(member.state), ...(member.standby ? [' ', el('span', { class: 'tag' }, 'standby')] : [])];
+}
+
 /** Escapes a name, and shortens a long one in the middle. */
 export function shortened(name) {
   const chars = [...printable(name)];
@@ -234,7 +239,8 @@ function updateRow(row, member, isThisAgent) {
   setAttribute(row, 'data-state', member.state);
   // The agent's own name may arrive after the members.
   name.lastChild.hidden = !isThisAgent;
-  if (state.firstChild?.textContent !== member.state) state.replaceChildren(chip(member.state));
+  const stateText = member.standby ? `${member.state} standby` : member.state;
+  if (state.textContent !== stateText) state.replaceChildren(...stateOf(member));
   setText(address, member.address);
   const lastSeenMs = member.last_seen_ms;
   const neverSeen = isThisAgent ? '–' : 'not yet';

@@ -57,6 +57,10 @@ pub struct MemberBody {
     /// `alive`, `suspect`, `dead` or `left`.
     #[schemars(extend("enum" = STATES))]
     pub state: String,
+    /// true for a live member that its program has put into standby. It owns no keys of the hash
+    /// ring, and does not lead.
+    #[serde(default)]
+    pub standby: bool,
     /// A decimal number. It grows when the member restarts, changes its metadata or refutes a
     /// suspicion.
     pub incarnation: String,
@@ -254,6 +258,7 @@ fn member_body(member: &MemberView, contact: Contact, now: SystemTime) -> Member
         name: member.name,
         address: member.address.to_string(),
         state: member.state.to_string(),
+        standby: member.is_standby && member.state.is_live(),
         incarnation: member.incarnation.to_string(),
         metadata: member.metadata,
         last_update: rfc3339(member.last_update),

@@ -37,7 +37,7 @@ pub(super) const BAD_REASON: &str = "The reason is too long, or is given without
 /// Maximum number of tags in a selection.
 const MAX_TAGS: usize = 64;
 /// Maximum number of problems in a list of services.
-const MAX_PROBLEMS: usize = 100;
+pub const MAX_PROBLEMS: usize = 100;
 
 /// An instance, with its checks if it is one of this agent.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

@@ -408,6 +408,11 @@ class FakeAgentAnswers(PageTest):
         self.driver.get(f"{fake.url}#member=node-9")
         self.until_details("node-9", "last known address is 10.0.0.9:7946")
 
+    def test_standby_is_shown_beside_the_state(self) -> None:
+        self.fake([member(1), member(2) | {"standby": True}])
+        states = "return [...document.querySelectorAll('td.state')].map((it) => it.textContent)"
+        until("the standby is shown", lambda: self.js(states) == ["alive", "alive standby"])
+
     def test_own_row_is_tagged_after_late_info(self):
         rows_are_there = threading.Event()
 

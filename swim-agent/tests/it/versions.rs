@@ -5,8 +5,10 @@ use std::fs;
 
 use rustix::process::Signal;
 use serde_json::json;
+use swim_cluster::Node;
+use tokio::runtime::Runtime;
 
-use crate::common::{Agent, directory, long_suspicions, quoted, succeeded, until};
+use crate::common::{Agent, directory, long_suspicions, quoted, stderr, succeeded, until};
 
 #[test]
 fn members_say_their_release_and_run_no_handler() {
@@ -35,4 +37,25 @@ fn dead_member_is_listed_as_unknown() {
     a.until_states("a:alive b:dead");
     let table = a.ok(&["versions"]);
     assert!(table.lines().nth(1).unwrap().ends_with("unknown: dead or missing"), "{table}");
+}
+
+#[test]
+fn missing_members_beyond_sixteen_are_counted() {
+    let data = directory("versions-missing");
+    let flags = ["--data-dir", data.to_str().unwrap()];
+    let mut a = Agent::start("a", &flags);
+    let runtime = Runtime::new().unwrap();
+    let _others = Vec::from_iter((0..18).map(|number| {
+        let builder = Node::builder().name(format!("n{number}")).join([a.gossip.to_string()]);
+        runtime.block_on(builder.bind(([127, 0, 0, 1], 0).into()).spawn()).unwrap()
+    }));
+    until("all are saved", || swim_agent::state::read(&data).unwrap().members.len() == 18);
+    a.process.kill();
+    drop(runtime);
+
+    let a = Agent::start("a", &flags);
+    let list = a.json(&["versions"]);
+    assert_eq!(list["members"].as_array().unwrap().len(), 1 + 16, "{list}");
+    assert_eq!(list["further_missing"], 2);
+    assert!(stderr(&a.run(&["versions"])).contains("lacks 2 further missing members"));
 }

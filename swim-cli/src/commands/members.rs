@@ -12,6 +12,7 @@ use swim_admin::routes::members::{ContactBody, MembersBody};
 use crate::client::{Client, Format, ResponseBody, address};
 use crate::commands::{force_leave, meta};
 use crate::output::failure::Failure;
+use crate::output::length::{self, Length};
 use crate::output::trouble::{state_rank, warn_of_awaited};
 use crate::output::{self, member};
 
@@ -148,12 +149,17 @@ const CLEAR: &str = "\x1b[H\x1b[2J";
 
 fn to_text(body: &MembersBody, with_incarnations: bool) -> String {
     warn_of_awaited(&body.awaited_members);
+    length::fitting(|length| table(body, with_incarnations, length))
+}
+
+fn table(body: &MembersBody, with_incarnations: bool, length: Length) -> String {
     let mut members: Vec<_> = body.members.iter().collect();
     members.sort_by_key(|&member| (state_rank(&member.state), &member.name));
     let mut header = Vec::from(member::HEADER);
     let mut rows = Vec::new();
     for member in members {
-        let [name, address, state, age, seen, round_trip, stream, metadata] = member::row(member);
+        let [name, address, state, age, seen, round_trip, stream, metadata] =
+            member::row(member, length);
         let seen = member::unreachable(member).unwrap_or(seen);
         let mut row = vec![name, address, state, age, seen, round_trip, stream, metadata];
         if with_incarnations {
@@ -175,6 +181,7 @@ The table lists dead members first, then suspect and alive ones, and those that 
 JSON is sorted by name.
 
 Columns, as this agent sees the members:
+  STATE        followed by `(standby)` if the member's program has put it into standby
   INCARNATION  only with --incarnations. It grows when the member restarts, changes its metadata
                or refutes a suspicion
   AGE          time since the agent last changed its record of the member
@@ -188,7 +195,7 @@ A dash means no value yet. SEEN, RTT and STREAM of the agent itself are always d
 
 #[cfg(test)]
 mod tests {
-    use super::{key_regex, regex, to_text};
+    use super::{Length, key_regex, regex, table, to_text};
     use crate::top::fixtures::members;
     use swim_admin::routes::members::MembersBody;
 
@@ -199,6 +206,13 @@ mod tests {
         let table = to_text(&members(&states), false);
         let names: Vec<_> = table.lines().filter_map(|line| line.split(' ').next()).collect();
         assert_eq!(names, ["NAME", "d", "e", "c", "b", "a"]);
+    }
+
+    #[test]
+    fn standby_follows_the_state() {
+        let mut body = members(&[("a", "alive")]);
+        body.members[0].standby = true;
+        assert!(table(&body, false, Length::Whole).contains("  alive (standby)  "));
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! `swim services`: lists the instances on all members.
 
-use swim_admin::routes::services::{IdBody, ServicesBody};
+use swim_admin::routes::services::{IdBody, MAX_PROBLEMS, ServicesBody};
 
 use crate::client::Client;
 use crate::output::failure::{self, Failure};
 use crate::output::instance::{InstanceText, shortened_reason};
+use crate::output::length::{self, Length};
 use crate::output::trouble::{warn_of_awaited, warn_of_stale};
 use crate::output::{self, printable};
 
@@ -104,12 +105,19 @@ fn to_text(body: &ServicesBody) -> String {
     for problem in &body.storage_problems {
         failure::print_stderr(&format!("warning: {}", printable(problem)));
     }
+    if body.storage_problems.len() == MAX_PROBLEMS {
+        failure::print_stderr("warning: the agent's log may have further problems");
+    }
     let header = ["SERVICE", "ID", "MEMBER", "ADDRESS", "STATUS", "TAGS", "FAILURE"];
-    output::table(header, InstanceText::of_services(body).into_iter().map(row).collect())
+    length::fitting(|length| {
+        let rows = InstanceText::of_services(body).into_iter().map(|it| row(it, length));
+        output::table(header, rows.collect())
+    })
 }
 
-fn row(instance: InstanceText) -> [String; 7] {
+fn row(instance: InstanceText, length: Length) -> [String; 7] {
     let InstanceText { service, id, member, address, status, tags, reason } = instance;
+    let reason = if length == Length::Whole { reason } else { shortened_reason(&reason) };
     // Commands need the whole ID.
-    [service, id, output::shortened(&member), address, status, tags, shortened_reason(&reason)]
+    [service, id, length.name(&member), address, status, tags, reason]
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use swim_admin::routes::info::InfoBody;
+use swim_admin::routes::info::{InfoBody, MissingBody};
 use swim_admin::routes::members::MembersBody;
 use swim_admin::routes::query::{QueryLine, QueryRequest};
 use swim_admin::time::millis;
@@ -16,8 +16,8 @@ use swim_util::duration;
 
 use crate::client::{Client, Format};
 use crate::commands::query;
-use crate::output;
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, print_stderr};
+use crate::output::{self, length};
 
 /// Ask all members which release they run. This needs the token with all rights.
 #[derive(clap::Args)]
@@ -28,6 +28,14 @@ pub struct Args {
     timeout: Duration,
     #[command(flatten)]
     client: Client,
+}
+
+/// The output as JSON.
+#[derive(Serialize)]
+struct Output {
+    members: Vec<MemberVersion>,
+    /// The number of missing members that the list lacks.
+    further_missing: usize,
 }
 
 /// One line of the output.
@@ -80,12 +88,15 @@ fn ask(args: &Args, members: &mut Versions) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns the dead and the missing members, which may return with any release.
-fn down(client: &Client) -> Result<Vec<String>, Failure> {
+/// Returns the dead and the missing members, which may return with any release. The number is that
+/// of the further missing members, which the agent does not name.
+fn down(client: &Client) -> Result<(Vec<String>, usize), Failure> {
     let listed: MembersBody = client.get("/v1/members", &[])?.parse()?;
     let info: InfoBody = client.get("/v1/info", &[])?.parse()?;
     let dead = listed.members.into_iter().filter(|it| it.state == "dead").map(|it| it.name);
-    Ok(dead.chain(info.members_missing.names).collect())
+    let MissingBody { count, names } = info.members_missing;
+    let unnamed = count.saturating_sub(names.len());
+    Ok((dead.chain(names).collect(), unnamed))
 }
 
 /// Lists the members without a version first.
@@ -96,17 +107,25 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     if members.values().any(|member| member.version.is_none()) {
         ask(args, &mut members)?;
     }
-    for name in down(&args.client)? {
+    let (down, further_missing) = down(&args.client)?;
+    for name in down {
         members.entry(name).or_insert(MemberVersion { is_down: true, ..Default::default() });
     }
     let mut members =
         Vec::from_iter(members.into_iter().map(|(name, it)| MemberVersion { name, ..it }));
     members.sort_by_cached_key(|it| (numbers(it.version.as_deref()), it.answered));
     if args.client.format == Format::Json {
-        return output::print_json(&BTreeMap::from([("members", members)]));
+        return output::print_json(&Output { members, further_missing });
     }
-    let rows = members.iter().map(|it| [output::shortened(&it.name), it.text()]);
-    output::print(&output::table(["NAME", "VERSION"], rows.collect()))
+    output::print(&length::fitting(|length| {
+        let rows = members.iter().map(|it| [length.name(&it.name), it.text()]);
+        output::table(["NAME", "VERSION"], rows.collect())
+    }))?;
+    if further_missing > 0 {
+        let members = output::count(further_missing, "further missing member");
+        print_stderr(&format!("warning: the list lacks {members}, of unknown release"));
+    }
+    Ok(())
 }
 
 /// Returns the parts of a version, so that 0.10.0 comes after 0.9.0.

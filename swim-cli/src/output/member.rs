@@ -3,6 +3,7 @@
 use swim_admin::routes::history::PathBody;
 use swim_admin::routes::members::MemberBody;
 
+use crate::output::length::Length;
 use crate::output::{self, age_of_ms, printable};
 
 /// The titles of the columns of a table of members.
@@ -10,13 +11,13 @@ pub(crate) const HEADER: [&str; 8] =
     ["NAME", "ADDRESS", "STATE", "AGE", "SEEN", "RTT", "STREAM", "METADATA"];
 
 /// Returns the cells below [`HEADER`].
-pub(crate) fn row(member: &MemberBody) -> [String; 8] {
+pub(crate) fn row(member: &MemberBody, length: Length) -> [String; 8] {
     let none = || "-".to_owned();
     let contact = &member.contact;
     [
-        output::shortened(&member.name),
+        length.name(&member.name),
         printable(&member.address).into_owned(),
-        printable(&member.state).into_owned(),
+        state(member),
         age_of_ms(member.age_ms),
         contact.last_seen_ms.map_or_else(none, age_of_ms),
         round_trip(member).unwrap_or_else(none),
@@ -38,7 +39,7 @@ pub(crate) fn details(member: &MemberBody) -> [(&'static str, String); 6] {
     if let Some(unreachable) = unreachable(member) {
         seen = format!("{seen}, {unreachable}");
     }
-    let (state, incarnation) = (printable(&member.state), printable(&member.incarnation));
+    let (state, incarnation) = (state(member), printable(&member.incarnation));
     [
         ("address", printable(&member.address).into_owned()),
         ("state", format!("{state}, incarnation {incarnation}, since {}", ago(member.age_ms))),
@@ -47,6 +48,12 @@ pub(crate) fn details(member: &MemberBody) -> [(&'static str, String); 6] {
         ("datagrams", contact.paths.datagram.as_ref().map_or_else(unknown, path)),
         ("streams", contact.paths.stream.as_ref().map_or_else(unknown, path)),
     ]
+}
+
+/// Returns the state, followed by a standby.
+pub(crate) fn state(member: &MemberBody) -> String {
+    let standby = if member.standby { " (standby)" } else { "" };
+    format!("{}{standby}", printable(&member.state))
 }
 
 /// Says since when an isolated agent has not reached the member.

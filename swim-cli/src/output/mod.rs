@@ -3,6 +3,7 @@
 pub mod failure;
 pub(crate) mod instance;
 pub mod journal;
+pub(crate) mod length;
 pub mod log_line;
 pub(crate) mod member;
 pub mod secrets;

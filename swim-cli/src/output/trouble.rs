@@ -1,5 +1,7 @@
 //! Shows trouble in the same way in all commands.
 
+use swim_admin::routes::info::MAX_NAMES;
+
 use crate::output::failure::print_stderr;
 use crate::output::{self, count};
 
@@ -17,7 +19,9 @@ pub(crate) fn warn_of_stale(members: &[String]) {
 pub(crate) fn warn_of_awaited(members: &[String]) {
     if !members.is_empty() {
         let names = Vec::from_iter(members.iter().map(|it| output::shortened(it))).join(", ");
-        print_stderr(&format!("warning: the agent has restarted, and awaits {names}"));
+        let more =
+            if members.len() == MAX_NAMES { ", and maybe more: see `swim info`" } else { "" };
+        print_stderr(&format!("warning: the agent has restarted, and awaits {names}{more}"));
     }
 }
 

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use swim_admin::routes::members::MemberBody;
 
+use crate::output::member;
 use crate::output::trouble::state_rank;
 
 /// The order of the table. Equal members are sorted by name.
@@ -68,7 +69,7 @@ fn matches(member: &MemberBody, words: &[String]) -> bool {
     if words.is_empty() {
         return true;
     }
-    let mut text = format!("{} {} {}", member.name, member.address, member.state);
+    let mut text = format!("{} {} {}", member.name, member.address, member::state(member));
     for (key, value) in &member.metadata {
         text.extend([" ", key, "=", value]);
     }

@@ -19,7 +19,7 @@ pub(super) const PROBLEM: &str = "severity text";
 /// The agent has a list of its own for these.
 pub(super) const SETTINGS: &str = "*";
 /// Lacks the metadata.
-pub(super) const MEMBER: &str = "name address state incarnation last_update age_ms \
+pub(super) const MEMBER: &str = "name address state standby incarnation last_update age_ms \
     unreachable_since last_seen_ms round_trip_ms paths.datagram.* paths.stream.*";
 /// Lacks tags, metadata, and all text of checks.
 pub(super) const INSTANCE: &str = "service id member member_address address host port weight \

@@ -24,7 +24,7 @@ pub(super) fn header_lines(
         let address = printable(&state.address);
         let why = printable(why);
         let text = format!("no answer from {address} for {duration}, trying again: {why}");
-        lines.push(Line::styled(text, theme.error_style()));
+        lines.extend(wrapped(&text, theme.error_style(), width));
     }
     let Some(info) = state.info() else { return lines };
     if state.outage.is_none() {
@@ -32,11 +32,24 @@ pub(super) fn header_lines(
     }
     // `unreached` is more complete than the reason in `unready`.
     if let Some(why) = info.unreached.as_ref().or(info.unready.as_ref()) {
-        lines.push(Line::styled(printable(why).into_owned(), theme.style("suspect")));
+        lines.extend(wrapped(&printable(why), theme.style("suspect"), width));
     }
     lines.push(counts_line(info, theme));
     lines.push(agent_line(info, theme));
     lines.push(rates_line(state, info));
+    lines
+}
+
+/// Breaks a reason into lines, because its end often says what to do.
+fn wrapped(text: &str, style: Style, width: usize) -> Vec<Line<'static>> {
+    let mut lines: Vec<Line<'_>> = Vec::new();
+    for word in text.split(' ') {
+        let continued = Span::raw(format!(" {word}"));
+        match lines.last_mut() {
+            Some(line) if line.width() + continued.width() <= width => line.push_span(continued),
+            _ => lines.push(Line::styled(word.to_owned(), style)),
+        }
+    }
     lines
 }
 

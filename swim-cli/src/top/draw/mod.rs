@@ -1,5 +1,6 @@
 //! Arranges the parts of `swim top` on a screen of any size.
 
+mod columns;
 mod header;
 mod names;
 mod panes;
@@ -21,7 +22,7 @@ use crate::top::state::{Pane, TopState};
 use header::header_lines;
 use panes::{details_pane, events_pane, help_pane};
 use services::draw_services;
-use table::{draw_table, row_style};
+use table::draw_table;
 pub(crate) use theme::Theme;
 
 /// Number of lines for events below the table, if the screen is high enough.
@@ -54,12 +55,7 @@ pub(crate) fn draw_screen(
         Pane::Services if state.services.counts().0 == 0 => {
             frame.render_widget(Paragraph::new("No member has a service."), pane_area);
         }
-        Pane::Services => {
-            let style = row_style(state);
-            let (rows, selected) =
-                state.visible_instances(usize::from(pane_area.height.saturating_sub(1)));
-            draw_services(frame, pane_area, rows, selected, style, theme);
-        }
+        Pane::Services => draw_services(frame, pane_area, state, theme),
         Pane::Details(name) => {
             draw_lines(frame, pane_area, state, details_pane(state, theme, &name));
         }
@@ -87,8 +83,7 @@ fn draw_overview(frame: &mut Frame<'_>, area: Rect, state: &mut TopState, theme:
     let [members_area, services_area] =
         Layout::vertical(heights.map(|it| Constraint::Length(it as u16))).areas(area);
     draw_table(frame, members_area, state, theme);
-    let rows = state.services.worst(services_height - 1);
-    draw_services(frame, services_area, rows, None, row_style(state), theme);
+    draw_services(frame, services_area, state, theme);
 }
 
 /// Draws a pane of lines from its scroll position. Long lines are wrapped.

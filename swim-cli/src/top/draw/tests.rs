@@ -74,9 +74,9 @@ fn wide_screen_shows_columns_and_events() {
         "2 alive  1 suspect  1 dead  0 left",
         "agent n1  cluster swim  up 12s  local health normal",
         "per s: out 25.0 (2500 B)  in 0.0 (0 B)  probes 0.0 failed 0.0  waiting 0",
-        "NAME                ADDRESS                STATE    AGE       SEEN      RTT        STREAM   METADATA",
-        "n2                  127.0.0.1:1            suspect  1m 1s     1s        0.2 ms     failing  role=db",
-        "n1                  127.0.0.1:1            alive    1m 1s     0s        0.0 ms     failing  role=db",
+        "NAME  ADDRESS      STATE    AGE    SEEN  RTT     STREAM   METADATA",
+        "n2    127.0.0.1:1  suspect  1m 1s  1s    0.2 ms  failing  role=db",
+        "n1    127.0.0.1:1  alive    1m 1s  0s    0.0 ms  failing  role=db",
     ];
     assert_eq!(shown[..7], expected, "{shown:#?}");
     let expected = [
@@ -96,11 +96,11 @@ fn small_screen_shows_names_and_states() {
         "2 alive  1 suspect  1 dead  0 left",
         "agent n1  cluster swim  up 10s  local he",
         "per s: out - (-)  in - (-)  probes - fai",
-        "NAME                   STATE    SEEN",
-        "n3                     dead     2s",
-        "n2                     suspect  1s",
-        "n1                     alive    0s",
-        "web                    alive    3s",
+        "NAME  ADDRESS      STATE    SEEN  RTT",
+        "n3    127.0.0.1:1  dead     2s    0.5 ms",
+        "n2    127.0.0.1:1  suspect  1s    0.2 ms",
+        "n1    127.0.0.1:1  alive    0s    0.0 ms",
+        "web   127.0.0.1:1  alive    3s    0.8 ms",
         "by state  ? help  q quit  / filter  s so",
     ];
     assert_eq!(screen(&mut state, (40, 10)), expected);
@@ -179,13 +179,14 @@ fn ten_thousand_members_can_be_drawn() {
     state.on_answer(info(1, 0), members(&all));
     state.on_action(Action::Move(Movement::End));
     let shown = screen(&mut state, (40, 10));
-    assert_eq!(shown[8], "n09999                 alive    2h 46m");
+    assert!(shown[7].starts_with("n09999 "), "{shown:#?}");
+    assert_eq!(shown[8], "(3 of 10000 rows)");
 }
 
 #[test]
 fn states_are_readable_without_colours() {
     let mut state = four_members();
-    let at = (23, 6);
+    let at = (19, 6);
     let colored = buffer(&mut state, (40, 10), &COLOR);
     assert_eq!((colored[at].symbol(), colored[at].fg), ("s", Color::Yellow));
     let plain = buffer(&mut state, (40, 10), &Theme { color: false });
@@ -281,7 +282,7 @@ fn first_screen_has_failing_instances_first() {
         instance("db", "n1", "maintenance"),
         instance("shop", "n3", "critical"),
     ]);
-    let shown = screen(&mut state, (80, 24));
+    let shown = screen(&mut state, (56, 24));
     let expected = [
         "SERVICE  MEMBER  STATUS       TAGS   REASON",
         "shop     n3      critical     v2,eu  http: HTTP 500",
@@ -290,10 +291,9 @@ fn first_screen_has_failing_instances_first() {
         "api      n1      passing      v2,eu",
     ];
     assert_eq!(shown[10..15], expected, "{shown:#?}");
-    assert!(shown[23].ends_with("v services"), "{shown:#?}");
-    assert!(
-        screen(&mut state, (120, 24))[12].contains("1/2      n2      critical     127.0.0.1:80")
-    );
+    let wide = screen(&mut state, (80, 24));
+    assert!(wide[12].contains("1/2      n2      critical     127.0.0.1:80"), "{wide:#?}");
+    assert!(wide[23].ends_with("v services"), "{wide:#?}");
 }
 
 #[test]
@@ -307,7 +307,7 @@ fn ten_thousand_instances_scroll_filter_and_open() {
     assert!(first[8].starts_with("web ") && first[11].starts_with("s7000 "), "{first:#?}");
     state.on_action(Action::Services);
     state.on_action(Action::Move(Movement::End));
-    assert!(screen(&mut state, (80, 24))[22].starts_with("s9999 "));
+    assert!(screen(&mut state, (80, 24))[21].starts_with("s9999 "));
     for action in [Action::Filter, Action::Type('n'), Action::Type('2'), Action::Accept] {
         state.on_action(action);
     }
@@ -322,4 +322,38 @@ fn ten_thousand_instances_scroll_filter_and_open() {
 fn narrow_screen_shows_every_problem() {
     let shown = screen(&mut four_members(), (30, 20));
     assert_eq!(shown[..2], ["TROUBLE: 1 member dead", "         1 member suspect"]);
+}
+
+#[test]
+fn names_are_whole_where_the_table_fits() {
+    let name = "ip-10-100-200-123.eu-central-1.compute.internal";
+    let mut state = TopState::new(String::new());
+    let mut body = members(&[(name, "alive")]);
+    body.members[0].address = "[2001:db8:1234:5678::1]:7946".to_owned();
+    body.members[0].standby = true;
+    state.on_answer(untroubled_info(), body);
+    state.on_instances(&[instance("web", name, "passing")]);
+    let wide = screen(&mut state, (140, 24));
+    let start = format!("{name}  [2001:db8:1234:5678::1]:7946  alive (standby)  ");
+    assert!(wide[5].starts_with(&start) && wide[5].ends_with("role=db"), "{wide:#?}");
+    let narrow = screen(&mut state, (80, 24));
+    assert!(narrow[5].starts_with(name) && narrow[8].contains(name), "{narrow:#?}");
+}
+
+#[test]
+fn cut_cell_ends_with_an_ellipsis() {
+    let mut state = TopState::new(String::new());
+    let mut body = members(&[("n1", "alive")]);
+    body.members[0].metadata.insert("zone".to_owned(), "x".repeat(100));
+    state.on_answer(untroubled_info(), body);
+    let row = &screen(&mut state, (80, 10))[5];
+    assert!(row.ends_with("xx\u{2026}") && row.chars().count() == 80, "{row}");
+}
+
+#[test]
+fn long_reason_takes_several_lines() {
+    let mut state = four_members();
+    let why = "n2 cannot reach this agent at 10.0.0.1:7946: open that port, or set `advertise`";
+    state.on_answer(InfoBody { unready: Some(why.to_owned()), ..untroubled_info() }, members(&[]));
+    assert_eq!(screen(&mut state, (50, 10))[1..3].join(" "), why);
 }

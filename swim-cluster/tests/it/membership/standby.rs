@@ -244,3 +244,13 @@ async fn rolling_restart_stores_no_standby() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn gauge_follows_the_standby() {
+    let nodes = cluster(&Network::new(), 1).await;
+    for (is_standby, line) in [(true, "swim_standby 1.0"), (false, "swim_standby 0.0")] {
+        nodes[0].set_standby(is_standby).await.unwrap();
+        let mut metrics = nodes[0].info().await.unwrap().metrics();
+        assert!(metrics.any(|metric| metric.to_string() == line), "{line}");
+    }
+}
