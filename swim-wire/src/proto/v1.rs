@@ -109,6 +109,8 @@ pub struct Probe {
     /// Sequence number. The prober chooses it, and the answer repeats it. Some are special:
     ///    bit 62 in a ping_req   the relay is to ping by stream too
     ///    bit 61 in a nack       the target's host has refused the relay's connection
+    ///    bits 48-63 in a nack   the receipt for the query with this ID; bit 0 is
+    ///                           inverted to confirm an ack, and bit 1 to confirm an answer
     ///    2^63 + 2 in a ping     asks to leave this stream open; the ack has 2^63 + 3 if it stays open
     ///    2^63 + 6 in an ack     goes with a join request whose sender would follow a referral
     ///    2^63 + 7 in an ack     goes with a join request that follows a referral
