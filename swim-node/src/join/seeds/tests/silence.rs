@@ -76,8 +76,9 @@ fn one_of_short_and_full_name_is_enough() {
         (short, full, true),
         (full, short, true),
         (short, "swim.shop.svc2:7946", false),
-        (short, "swim.shop.svc.cluster.local:7947", false),
-        ("db:7946", "db.other-site:7946", false),
+        (short, "swim.shop.svc.cluster.local.:7947", false),
+        (short, "swim.shop.svc.clusterset.local:7946", false),
+        ("db:7946", "db.other-site.:7946", false),
     ] {
         let start = Instant::now();
         let mut join = join_of(&[own, other], start);
