@@ -1,5 +1,6 @@
 //! Requests from one member to another, and their handlers.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use swim_core::Decline;
 use swim_node::IncomingRequest;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tracing::Instrument as _;
 
 use crate::handler_call::{Answer, Handler, Refusal};
@@ -16,6 +17,11 @@ use crate::panics::{catch, catch_future};
 
 /// Maximum calls of one handler at a time. Twice as many further requests wait.
 const MAX_CALLS: usize = 256;
+/// Limit of the payloads of a handler's surplus requests, which leaves room for other handlers.
+const MAX_SURPLUS_BYTES: usize = 4 * 1024 * 1024;
+/// Time before its deadline at which a surplus request is declined at the latest. It covers the
+/// longest round trip of a usable path.
+const MIN_RESERVE: Duration = Duration::from_millis(400);
 
 /// A request that a [handler](crate::Node::handle_requests) receives.
 #[derive(Debug, Clone)]
@@ -56,25 +62,8 @@ pub(crate) struct Outcome {
     pub(crate) result: Result<Vec<u8>, Refusal>,
 }
 
-/// A request in the queue of its handler.
-#[derive(Debug)]
-pub(crate) struct Queued {
-    request: Arc<IncomingRequest>,
-    /// Whether it has arrived in the second half of the queue. That half takes the further requests
-    /// that members send to a slow handler.
-    is_surplus: bool,
-}
-
-pub(crate) type RequestHandlers = HandlerQueues<Queued, { 2 * MAX_CALLS }>;
-
-/// Passes a request to its handler. Returns the reason to decline if none takes it.
-pub(crate) fn dispatch(
-    handlers: &RequestHandlers,
-    request: &Arc<IncomingRequest>,
-) -> Result<(), Decline> {
-    let is_surplus = handlers.waiting(&request.name) >= MAX_CALLS;
-    handlers.dispatch(&request.name, Queued { request: Arc::clone(request), is_surplus })
-}
+/// The handler's task moves each request on into its [`Queue`] at once.
+pub(crate) type RequestHandlers = HandlerQueues<IncomingRequest, { 2 * MAX_CALLS }>;
 
 /// Passes outcomes to the driver.
 pub(crate) trait Reporter: Clone + Send + Sync + 'static {
@@ -83,17 +72,70 @@ pub(crate) trait Reporter: Clone + Send + Sync + 'static {
     fn try_report(&self, outcome: Outcome);
 }
 
-/// Rejects the waiting requests when the task of their handler is aborted.
-struct Queue<R: Reporter>(mpsc::Receiver<Queued>, R);
+/// The requests that wait for a call.
+///
+/// Members send more requests to a slow handler than 256 calls and 256 places take. Such *surplus*
+/// requests wait only while they can still succeed. They are then declined, because a caller may
+/// retry after that error, but not after a timeout.
+struct Queue<R: Reporter> {
+    arriving: mpsc::Receiver<Arc<IncomingRequest>>,
+    /// The oldest first, each with whether it is surplus.
+    waiting: VecDeque<(Arc<IncomingRequest>, bool)>,
+    /// The time of the longest recent call.
+    longest_call: Duration,
+    reporter: R,
+}
 
+impl<R: Reporter> Queue<R> {
+    fn surplus(&self) -> impl Iterator<Item = &IncomingRequest> {
+        self.waiting.iter().filter(|(_, is_surplus)| *is_surplus).map(|(request, _)| &**request)
+    }
+
+    async fn add(&mut self, request: Arc<IncomingRequest>) {
+        let is_surplus = self.waiting.len() >= MAX_CALLS;
+        if is_surplus {
+            let bytes: usize = self.surplus().chain([&*request]).map(|it| it.payload.len()).sum();
+            if self.waiting.len() >= 2 * MAX_CALLS || bytes > MAX_SURPLUS_BYTES {
+                return self.decline(request).await;
+            }
+        }
+        self.waiting.push_back((request, is_surplus));
+    }
+
+    /// Returns how much longer a surplus request may wait for its call.
+    fn time_left(&self, request: &IncomingRequest, now: Instant) -> Duration {
+        let reserve = MIN_RESERVE.max(self.longest_call + self.longest_call / 8);
+        Instant::from_std(request.deadline).duration_since(now).saturating_sub(reserve)
+    }
+
+    async fn decline_late_surplus(&mut self) {
+        let now = Instant::now();
+        // From the back, so that a removal moves no request that is still to be checked.
+        for at in (0..self.waiting.len()).rev() {
+            let (request, is_surplus) = &self.waiting[at];
+            if *is_surplus
+                && self.time_left(request, now).is_zero()
+                && let Some((request, _)) = self.waiting.remove(at)
+            {
+                self.decline(request).await;
+            }
+        }
+    }
+
+    async fn decline(&self, request: Arc<IncomingRequest>) {
+        let result = Err(Refusal::Declined(Decline::Busy));
+        self.reporter.report(Outcome { request, result }).await;
+    }
+}
+
+/// Rejects the waiting requests when the task of their handler is aborted.
 impl<R: Reporter> Drop for Queue<R> {
     fn drop(&mut self) {
-        self.0.close();
-        while let Ok(Queued { request, .. }) = self.0.try_recv() {
-            self.1.try_report(Outcome {
-                request,
-                result: Err(Refusal::Declined(Decline::NoHandler)),
-            });
+        self.arriving.close();
+        let arrived = std::iter::from_fn(|| self.arriving.try_recv().ok());
+        for request in self.waiting.drain(..).map(|(request, _)| request).chain(arrived) {
+            let result = Err(Refusal::Declined(Decline::NoHandler));
+            self.reporter.try_report(Outcome { request, result });
         }
     }
 }
@@ -111,31 +153,38 @@ impl<R: Reporter> Drop for Call<R> {
 
 /// Calls a handler for each request of a queue.
 pub(crate) fn run(
-    queue: mpsc::Receiver<Queued>,
+    arriving: mpsc::Receiver<Arc<IncomingRequest>>,
     mut handler: Handler<Request>,
     reporter: impl Reporter,
 ) -> impl Future<Output = ()> + Send {
-    let (mut queue, mut calls) = (Queue(queue, reporter), JoinSet::new());
+    let (waiting, longest_call) = Default::default();
+    let mut queue = Queue { arriving, waiting, longest_call, reporter };
+    let mut calls = JoinSet::<Duration>::new();
     async move {
-        // The time of the longest recent call.
-        let mut longest = Duration::ZERO;
-        while let Some(Queued { request, is_surplus }) = queue.0.recv().await {
-            let deadline = Instant::from_std(request.deadline);
-            if is_surplus && deadline < Instant::now() + longest + longest / 8 {
-                // The caller may retry after this error, but not after a timeout.
-                let result = Err(Refusal::Declined(Decline::Busy));
-                queue.1.report(Outcome { request, result }).await;
-            } else if deadline > Instant::now() {
-                let result = catch(|| handler.call(Request(Arc::clone(&request))));
-                let call = Call(Some(request), queue.1.clone());
-                calls.spawn(answer(call, result, deadline).in_current_span());
+        loop {
+            let now = Instant::now();
+            let time_left = queue.surplus().map(|request| queue.time_left(request, now)).min();
+            tokio::select! {
+                biased;
+                Some(took) = calls.join_next() => {
+                    queue.longest_call = took.unwrap_or_default().max(queue.longest_call * 63 / 64);
+                }
+                Some(request) = queue.arriving.recv() => queue.add(request).await,
+                () = sleep(time_left.unwrap_or_default()), if time_left.is_some() => {}
+                else => return,
             }
-            let freed = if calls.len() == MAX_CALLS { calls.join_next().await } else { None };
-            for took in freed.into_iter().chain(std::iter::from_fn(|| calls.try_join_next())) {
-                longest = took.unwrap_or_default().max(longest * 63 / 64);
+            queue.decline_late_surplus().await;
+            while calls.len() < MAX_CALLS
+                && let Some((request, _)) = queue.waiting.pop_front()
+            {
+                let deadline = Instant::from_std(request.deadline);
+                if deadline > Instant::now() {
+                    let result = catch(|| handler.call(Request(Arc::clone(&request))));
+                    let call = Call(Some(request), queue.reporter.clone());
+                    calls.spawn(answer(call, result, deadline).in_current_span());
+                }
             }
         }
-        while calls.join_next().await.is_some() {}
     }
 }
 

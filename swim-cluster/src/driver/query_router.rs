@@ -129,7 +129,7 @@ impl QueryRouter {
     /// Passes a query to the users that may answer it.
     pub(crate) fn dispatch(&self, core: &mut NodeCore, query: IncomingQuery) {
         let shared = self.share(query);
-        let handled = self.handlers.dispatch(&shared.open.incoming.query.name, Arc::clone(&shared));
+        let handled = self.handlers.dispatch(&shared.open.incoming.query.name, &shared);
         shared.open.set_streams(self.received.receiver_count());
         let is_streamed = self.received.send(Arc::clone(&shared)).is_ok();
         match handled {

@@ -8,7 +8,7 @@ use swim_node::{IncomingRequest, NodeCore, RequestError, RequestId};
 use tokio::sync::oneshot;
 
 use crate::handler_call::Refusal;
-use crate::requests::{self, Outcome, RequestHandlers};
+use crate::requests::{Outcome, RequestHandlers};
 
 /// Receives the result of a request.
 pub(crate) type Caller = oneshot::Sender<Result<Vec<u8>, RequestError>>;
@@ -55,7 +55,7 @@ impl RequestRouter {
 
     pub(super) fn dispatch(&self, core: &mut NodeCore, request: IncomingRequest, now: Instant) {
         let request = Arc::new(request);
-        if let Err(why) = requests::dispatch(&self.handlers, &request) {
+        if let Err(why) = self.handlers.dispatch(&request.name, &request) {
             core.respond(now, &request, Err(why));
         }
     }

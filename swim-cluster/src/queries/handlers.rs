@@ -20,7 +20,7 @@ use crate::queries::received::{ReceivedQuery, SharedQuery};
 /// Most queries that wait for one handler. Further ones are declined. Expired ones do not count.
 const MAX_WAITING: usize = 64;
 
-pub(crate) type QueryHandlers = HandlerQueues<Arc<SharedQuery>, MAX_WAITING>;
+pub(crate) type QueryHandlers = HandlerQueues<SharedQuery, MAX_WAITING>;
 
 /// Answers the queries of a queue until it ends.
 pub(crate) async fn run(

@@ -26,6 +26,8 @@ const MAX_RESULT_BYTES: usize = 64 * 1024 * 1024;
 const MAX_UNSENT_BYTES: usize = 256 * 1024 * 1024;
 /// Pause between two searches for long results that have arrived.
 const SWEEP_PAUSE: Duration = Duration::from_millis(100);
+/// Longest call whose answer waits for the member's next question. 256 such calls are a low rate.
+const MAX_PACED_CALL: Duration = Duration::from_secs(1);
 
 const BUSY: Body<'_> = Body::Result(Err(Decline::Busy));
 
@@ -209,13 +211,15 @@ impl Server {
             return self.delivery.add(cx, &key.0);
         }
         // Answers that have suddenly grown would flood a slow path. The member asks for them
-        // instead, at the pace of its window.
+        // instead, at the pace of its window. Its pauses double, so it may not ask for a late one.
         let has_grown =
             matches!(confirmation, Confirmation::Early { allowance } if len > allowance);
-        if !has_grown {
-            self.send_result(cx, key, need);
-        } else if !cx.path(&key.0).is_short(len) {
+        let is_by_datagram = cx.path(&key.0).is_short(len);
+        let is_late = cx.now() - received > MAX_PACED_CALL.min((deadline - received) / 4);
+        if has_grown && !is_by_datagram {
             self.early_backlog_end = Some(deadline);
+        }
+        if !has_grown || !is_by_datagram || is_late {
             self.send_result(cx, key, need);
         }
         self.confirm_early(cx, &key.0, handler, deadline - received);

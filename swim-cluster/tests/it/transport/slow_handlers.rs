@@ -107,3 +107,28 @@ async fn burst_may_use_most_of_its_timeout() {
     let (_, errors) = run(&nodes[1..], Load { count: 1_200, timeout: 3_000 * MS, ..BURST }).await;
     assert_eq!(errors, []);
 }
+
+#[tokio::test(start_paused = true)]
+async fn surplus_is_declined_while_all_calls_hang() {
+    for work in [6_000 * MS, 3_600_000 * MS] {
+        let nodes = start(&Network::new(), 1, MS).await;
+        nodes[0].handle_requests("get", async move |_| {
+            sleep(work).await;
+            Ok(Vec::new())
+        });
+        let (_, errors) = run(&nodes[1..], Load { count: 3 * 256, ..BURST }).await;
+        let declined = errors.iter().filter(|it| **it == RequestError::Overloaded);
+        assert_eq!(declined.count(), 256, "{work:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_grown_answer_arrives_at_once() {
+    let nodes = start(&Network::new(), 1, 100 * MS).await;
+    nodes[0].handle_requests("get", async |_| {
+        sleep(1_700 * MS).await;
+        Ok(vec![1; 1_000])
+    });
+    let (times, errors) = run(&nodes[1..], Load { count: 200, ..BURST }).await;
+    assert!(errors.is_empty() && times[199] < 2_100 * MS, "{:?}", times.last());
+}
