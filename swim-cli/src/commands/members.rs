@@ -169,7 +169,9 @@ fn to_text(body: &MembersBody, with_incarnations: bool) -> String {
 
 /// The end of `swim members --help`.
 const AFTER_HELP: &str = "\
-Example: swim members --state alive --name '^web' --meta role=db
+Example: swim members --state alive,suspect --name '^web' --meta role=db
+
+A suspect member may only be paused, so keep it in a list of backends.
 
 The table lists dead members first, then suspect and alive ones, and those that have left last.
 JSON is sorted by name.

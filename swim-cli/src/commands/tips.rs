@@ -24,20 +24,21 @@ const TIPS: &[(&str, &str, &str)] = &[
     ("swim agent", "-snapshot -rejoin -tags-file", "use --data-dir DIR, which keeps the state across restarts"),
     ("swim agent", "-start-join", "use --join HOST:PORT"),
     ("swim agent", "-retry-interval -retry-max", "leave it out, because --join retries without end"),
-    ("swim agent", "-client -http-port", "use --http-addr ADDR"),
+    ("swim agent", "-client -http-port", "use --consul-listen ADDR for the clients of Consul, and --http-addr ADDR for swim's commands"),
     ("swim agent", "-rpc-auth -token", "use --http-token-file FILE"),
     ("swim agent", "-encrypt", "use --keyring-file FILE, which `swim keygen` writes"),
-    ("swim agent", "-datacenter -domain", "use --cluster NAME"),
+    ("swim agent", "-datacenter", "use --cluster NAME"),
+    ("swim agent", "-domain", "use --dns-domain DOMAIN"),
     ("swim agent", "-log-json", "use --log-format json"),
     ("swim agent", "-log-file -syslog", "redirect standard error"),
     ("swim agent", "-server -bootstrap -bootstrap-expect", "leave it out, because all members are equal"),
     ("swim agent", "-dev", "use --profile local"),
     ("swim agent", "-ui", "leave it out, because the HTTP API always serves the web page"),
     ("swim agent", "-protocol -disable-compression -broadcast-timeout", NO_SETTING),
-    ("swim members", "-status", "use --state STATE"),
+    ("swim members", "-status", "use --state STATE; Serf's alive includes paused members, so write --state alive,suspect"),
     ("swim members", "leaving", "a member that leaves has the state 'left'"),
-    ("swim members", "-tag -filter", META_FILTER),
-    ("swim members", "-node -member", "use --name REGEX"),
+    ("swim members", "-tag -filter", "use --meta 'K=^REGEX$'; without ^ and $, a part of the value matches too"),
+    ("swim members", "-node -member", "use --name '^REGEX$'; without ^ and $, a part of the name matches too"),
     ("swim members", "-detailed", "use --format json, or `swim info NAME` for one member"),
     ("swim members", ARGUMENT, "`swim info NAME` shows one member"),
     ("swim leave", ARGUMENT, "`swim force-leave NAME` removes another member"),
@@ -45,7 +46,7 @@ const TIPS: &[(&str, &str, &str)] = &[
     ("swim monitor", "-log-level -log-json", "this command prints events; the agent logs to its standard error"),
     ("swim event", "-node -member -tag -service", "all members get an event; `swim query` selects members"),
     ("swim event", "-coalesce", "leave it out, because events are never merged"),
-    ("swim query", "-tag", META_FILTER),
+    ("swim query", "-tag", "use --meta K=REGEX"),
     ("swim query", "-relay-factor", "use --relay N"),
     ("swim query", "-wait", "use --timeout TIME"),
     ("swim meta", "get", "use `swim meta list`"),
@@ -66,7 +67,7 @@ const TIPS: &[(&str, &str, &str)] = &[
     ("swim maintenance", "-service", "use `swim service maintenance ID on`, or `off`"),
     ("swim service add", "-check -http -tcp -ttl", "use --check-http URL, --check-tcp HOST:PORT or --check-ttl TIME"),
     ("swim service add", ARGUMENT, "use `swim service add NAME --port PORT`"),
-    ("swim services", "-passing", "use --healthy"),
+    ("swim services", "-passing", "use --healthy, which also lists the instances with a warning"),
     ("swim services", "-name -id -port", "`swim services NAME` lists a service, and `swim service` changes one"),
     ("swim tls", "ca", "use `swim tls init`"),
     ("swim tls", "cert", "use `swim tls issue NAME`"),
@@ -95,7 +96,6 @@ const COMMAND_TIPS: &[(&str, &str)] = &[
 ];
 
 const NO_SETTING: &str = "leave it out, because there is no such setting";
-const META_FILTER: &str = "use --meta K=REGEX";
 const INSTALL_KEY: &str = "use `swim keys install --key-file FILE`, with a file from `swim keygen`";
 
 /// Replaces the tips in an error that `program` returned for the arguments of this process.
