@@ -9,8 +9,13 @@ use crate::settings::report::{Place, Report};
 use crate::settings::serf;
 
 const SERVICE: &str = "write a table [[services]] for each service. `meta` becomes `metadata`, and \
-                       each check becomes a table [[services.checks]]";
-const CHECK: &str = "write a table [[services.checks]] below its service. `args` becomes `command`";
+                       each check becomes a table [[services.checks]]. Set its `timeout`, because \
+                       Consul's default is longer: 30s for a command, and 10s for other checks";
+const CHECK: &str = "write a table [[services.checks]] below its service. `args` becomes \
+                     `command`. Set `timeout`, because Consul's default is longer: 30s for a \
+                     command, and 10s for other checks";
+const DNS: &str = "use dns_ttl. DNS includes the instances with a warning, so in place of \
+                   only_passing, give checks no warning_exit_codes or warning_statuses";
 const LISTENERS: &str = "use consul_listen and dns_listen, which take addresses with ports";
 const NO_SERVERS: &str = "leave it out, because there are no servers";
 const PAGE: &str = "leave it out, because the web page is always at http_addr";
@@ -29,7 +34,7 @@ const OWN_KEYS: [(&str, &str); 27] = [
     ("client_addr", LISTENERS),
     ("connect", "leave it out, because there is no service mesh"),
     ("datacenter", "use cluster"),
-    ("dns_config", "use dns_ttl"),
+    ("dns_config", DNS),
     ("domain", "use dns_domain"),
     ("enable_local_script_checks", SCRIPTS),
     ("enable_script_checks", SCRIPTS),

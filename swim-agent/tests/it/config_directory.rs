@@ -57,6 +57,9 @@ fn file_of_consul_gets_instructions() {
     for (name, text, hint) in [
         ("web.json", r#"{"service": {"name": "web", "token": "s3cr3t"}}"#, "[[services]]"),
         ("web.hcl", "service {\n  name = \"web\"\n  token = \"s3cr3t\"\n}", "[[services]]"),
+        ("slow.json", r#"{"service": {"check": {"args": ["true"]}}}"#, "30s for a command"),
+        ("check.json", r#"{"check": {"args": ["true"]}}"#, "30s for a command"),
+        ("dns.hcl", "dns_config {\n  only_passing = true\n}", "in place of only_passing"),
         ("plain.hcl", "data_dir = \"/opt/consul\"", "a new directory"),
         ("consul.hcl", "datacenter = \"dc1\"\nencrypt = \"s3cr3t\"", "use cluster"),
     ] {

@@ -3,14 +3,15 @@
 
 use std::fs;
 use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::os::unix::fs::PermissionsExt as _;
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::common::{
-    Agent, assert_fails, directory, file, handler_table, quoted, run, stderr, until,
+    Agent, TIMEOUT, assert_fails, directory, file, free_port, handler_table, manual, quoted, run,
+    stderr, until,
 };
 
 pub(crate) fn statuses(agent: &Agent) -> Vec<String> {
@@ -179,6 +180,37 @@ fn consul_api_has_the_access_rules_of_ours() {
             "{request}: {answer}"
         );
     }
+}
+
+#[test]
+fn manuals_configuration_serves_the_name_of_consul() {
+    let Some(page) = manual("tasks/moving-from-consul.md") else { return };
+    let example = page.split("```toml\n").nth(1).unwrap().split("```").next().unwrap();
+    let is_for_a_host = |line: &&str| line.starts_with("join") || line.starts_with("data_dir");
+    let lines = Vec::from_iter(example.lines().filter(|line| !is_for_a_host(line)));
+    let config = file("from-consul.toml", &lines.join("\n"));
+    let [dns, consul] = [free_port(), free_port()].map(|port| format!("127.0.0.1:{port}"));
+    let args = ["--config", &config, "--dns-listen", &dns, "--consul-listen", &consul];
+    let agent = Agent::start("a", &args);
+
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+    until("the name has the address 127.0.0.1", || {
+        let question = b"\0\x01\0\0\0\x01\0\0\0\0\0\0\x06consul\x07service\x06consul\0\0\x01\0\x01";
+        socket.send_to(question, &dns).unwrap();
+        let mut answer = [0; 512];
+        let length = socket.recv(&mut answer).unwrap();
+        answer[..length].ends_with(&[0, 4, 127, 0, 0, 1])
+    });
+    let mut stream = TcpStream::connect(&consul).unwrap();
+    let request = "GET /v1/agent/self HTTP/1.0\r\nhost: consul.service.consul:8500\r\n\r\n";
+    stream.write_all(request.as_bytes()).unwrap();
+    let answer = receive(stream);
+    assert!(answer.starts_with("HTTP/1.0 200"), "{answer}");
+    // Consul's API has no metrics, so such a target would raise an alert.
+    agent.until_synced();
+    let targets = agent.get("/v1/sd/prometheus?service=consul&all=true");
+    assert_eq!(targets, json!([]));
 }
 
 #[test]
