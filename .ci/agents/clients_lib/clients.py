@@ -1,5 +1,7 @@
 """Real clients follow a new instance, a failing check and a killed host.
 
+Prometheus must keep the targets that fail, because it could not raise an alert for them otherwise.
+
 Run by .ci/agents/clients in an empty network namespace: clients.py SWIM CLIENT...
 The configurations are those of the manual.
 """
@@ -73,7 +75,11 @@ def start_client(lab: Lab, client: str) -> dict[str, Ports]:
         lab.start(client, [client, f"--configfile={file}"])
         return {client: lambda: proxied(8001)}
     lab.start(client, [client, f"--config.file={file}"])
-    return {"http_sd": lambda: scraped("services"), "consul_sd": lambda: scraped("consul")}
+    return {
+        "http_sd": lambda: scraped("services"),
+        "consul_sd": lambda: scraped("consul"),
+        "http_sd of hosts": scraped_hosts,
+    }
 
 
 def dig(carrier: str) -> set[int]:
@@ -86,15 +92,28 @@ def proxied(port: int) -> set[int]:
     return {int(get(port, "/", Host="web")) for _ in range(12)}
 
 
-def scraped(job: str) -> set[int]:
+def targets_of(job: str) -> list[str]:
     targets = json.loads(get(9090, "/api/v1/targets"))["data"]["activeTargets"]
-    labels = [target["labels"] for target in targets]
-    return {int(it["instance"].rpartition(":")[2]) for it in labels if it["job"] == job}
+    return [it["labels"]["instance"] for it in targets if it["labels"]["job"] == job]
 
 
-def follow(what: str, clients: dict[str, Ports], expected: set[int]) -> None:
+def scraped(job: str) -> set[int]:
+    return {int(target.rpartition(":")[2]) for target in targets_of(job)}
+
+
+def scraped_hosts() -> set[int]:
+    """Returns the port of the instance on each host whose exporter is a target."""
+    targets = targets_of("hosts")
+    return {8080 + number for number in (1, 2, 3) if f"127.0.0.{number}:9100" in targets}
+
+
+def follow(
+    what: str, clients: dict[str, Ports], healthy: set[int], kept: dict[str, set[int]] | None = None
+) -> None:
+    """`kept` has the ports of the clients that must use more than the healthy instances."""
     start = time.monotonic()
     for name, ports in clients.items():
+        expected = (kept or {}).get(name, healthy)
         wait(f"{name} follows {what}", lambda: ports() == expected, step=0.1, ignore=NOT_YET)
         print(f"{name} has followed {what} after {time.monotonic() - start:.1f} s", flush=True)
 
@@ -125,13 +144,17 @@ def run(lab: Lab, stack: contextlib.ExitStack, names: list[str]) -> None:
     )
     queries = block_queries(stack)
     Backend.failing.add(8082)
-    follow("a failing check", clients, {8081, 8083})
+    everything = {8081, 8082, 8083}
+    kept = {"http_sd": everything, "consul_sd": everything, "http_sd of hosts": everything}
+    follow("a failing check", clients, {8081, 8083}, kept)
     for query in queries:
         answer = query.makefile().read()
         assert '"Port":8083' in answer and '"Port":8082' not in answer, answer
     print(f"{len(queries)} blocking queries have followed it too")
     third.end()
-    follow("a killed host", clients, {8081})
+    # Once the killed host's instance is gone, Prometheus has a list from after both failures.
+    kept |= {"http_sd": {8081, 8082}, "consul_sd": {8081, 8082}}
+    follow("a killed host", clients, {8081}, kept)
 
 
 def main(swim: str, *names: str) -> None:
