@@ -34,9 +34,9 @@ fn connect(endpoint: SocketAddr) -> Greeter {
     }))
 }
 
-/// Returns the endpoint of a member that serves.
+/// Returns the endpoint of a member that serves. A member in standby is starting or draining.
 fn endpoint(change: &MemberChange) -> Option<SocketAddr> {
-    if change.kind == MemberChangeKind::Departed {
+    if change.kind == MemberChangeKind::Departed || change.member.is_standby {
         return None;
     }
     str::from_utf8(change.keys.get(ENDPOINT)?).ok()?.parse().ok()
@@ -69,14 +69,20 @@ pub(crate) async fn run() -> Result<Vec<String>, BoxError> {
     let servers = PendingRequestsDiscover::new(servers(&node), CompleteOnResponse::default());
     let mut client = Balance::new(servers);
 
-    let mut answers = Vec::new();
-    for name in ["a", "b", "c"] {
+    let a = start_server("a", node.advertise_addr()).await?;
+    // A call waits until the balancer has a server.
+    let mut answers = vec![(&mut client).oneshot(()).await?];
+    // This server drains: it stays a member and keeps its port open, but gets no more calls.
+    a.set_standby(true).await?;
+    node.watch().wait_for(|members| members.get("a").is_some_and(|it| it.is_standby)).await?;
+
+    for name in ["b", "c"] {
         let server = start_server(name, node.advertise_addr()).await?;
-        // The call waits until the balancer has a server.
         answers.push((&mut client).oneshot(()).await?);
         server.leave().await?;
-        node.watch().wait_for(|members| members.live_count() == 1).await?;
+        node.watch().wait_for(|members| members.live().all(|it| it.name != name)).await?;
     }
+    a.leave().await?;
     node.leave().await?;
     Ok(answers)
 }

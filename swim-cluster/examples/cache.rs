@@ -74,6 +74,8 @@ impl Cache {
             Ok(Vec::new())
         });
         node.joined().await?;
+        // A member that loads its keys from a database would next wait for a majority in the ring.
+        // This one starts empty, and hands over what it gets while the ring is still small.
         node.set_standby(false).await?;
         tokio::spawn(follow_ring(node.downgrade(), Arc::clone(&shard)));
         Ok(Self { node, shard })

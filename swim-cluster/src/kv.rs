@@ -193,6 +193,9 @@ impl Kv {
     }
 
     /// Returns each live member that has this key, with its value. Sorted by name.
+    ///
+    /// That includes the members in [standby](crate::Node::set_standby). To choose a member for
+    /// work, check [`is_standby`](crate::MemberInfo::is_standby) too.
     pub fn find(&self, key: &str) -> Vec<(String, Vec<u8>)> {
         let (copies, members) = (self.all(), self.node.members());
         let is_live = |name| members.views().get(name).is_some_and(|it| it.state().is_live());
@@ -207,16 +210,18 @@ impl Kv {
     }
 
     /// Follows one snapshot of the live members with their keys. For their single changes, use
-    /// [`watch_members`](Self::watch_members).
+    /// [`watch_members`](Self::watch_members). A member in [standby](crate::Node::set_standby) is
+    /// live too, so leave it out of a list of servers:
     ///
     /// ```
     /// # async fn example(kv: swim_cluster::kv::Kv) -> Result<(), swim_cluster::Stopped> {
     /// let mut watch = kv.watch_live();
-    /// let live = watch.wait_for(|live| live.iter().all(|(_, keys)| keys.get("url").is_some()));
-    /// for (member, keys) in live.await?.iter() {
-    ///     println!("{} serves at {:?}", member.name(), keys.get("url"));
+    /// loop {
+    ///     let live = watch.changed().await?;
+    ///     let serving = live.iter().filter(|(member, _)| !member.is_standby());
+    ///     let urls: Vec<_> = serving.filter_map(|(_, keys)| keys.get("url")).collect();
+    ///     println!("the servers are at {urls:?}");
     /// }
-    /// # Ok(())
     /// # }
     /// ```
     pub fn watch_live(&self) -> LiveMembersWatch {
@@ -227,6 +232,9 @@ impl Kv {
 
     /// Returns the live members with their keys, and then their joins, changes, restarts and
     /// departures. A change of keys is reported only if one of them begins with `prefix`.
+    ///
+    /// A member in [standby](crate::Node::set_standby) is live too. The start and the end of a
+    /// standby are changes, so check [`is_standby`](crate::MemberInfo::is_standby) in each item.
     pub fn watch_members(&self, prefix: impl Into<String>) -> MemberWatch {
         self.watch_members_with_keys(prefix, Duration::ZERO)
     }

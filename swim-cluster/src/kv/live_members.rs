@@ -21,7 +21,8 @@ pub struct LiveMembers {
 
 impl LiveMembers {
     /// Returns each live member with its keys, sorted by name. The keys can arrive a moment after a
-    /// join or a restart, and are empty until then.
+    /// join or a restart, and are empty until then. Members in [standby](MemberView::is_standby)
+    /// are included.
     pub fn iter(&self) -> impl Iterator<Item = (&MemberView, &Snapshot)> {
         self.members.views().live().map(|member| self.with_keys(member))
     }

@@ -82,7 +82,8 @@ impl Node {
     /// Sets whether the node is in standby. It is then alive and counts for a quorum, but owns no
     /// keys of the [ring](Members::ring) and does not [lead](Members::leader). Start
     /// [in standby](crate::NodeBuilder::standby) until your program is ready, and set it again to
-    /// drain.
+    /// drain. In a cold start, the first node to end its standby owns all keys. So wait for a
+    /// majority in the ring after this call, and only then load the data of your keys.
     ///
     /// This node's own snapshot shows the change when the call returns, and those of the others a
     /// moment later, in [`MemberInfo::is_standby`]. Watches wake for it, but it causes no event and
@@ -130,10 +131,14 @@ impl Node {
 impl LeaderWatch {
     /// Follows the leader of the members that `keep` accepts, as [`Members::filter`] does.
     ///
-    /// `keep` may read anything, such as the members' keys. The watch asks it again for each member
-    /// when the members change, and when its results are a second old. The lead follows its results
-    /// without a wait for `stable_for`. If `keep` owns a [`Node`] or its `Kv`, the watch keeps that
-    /// node running.
+    /// Let `keep` read metadata, and use [standby](Node::set_standby) for a member that is not
+    /// ready. A rejected member does not count for the quorum, and a restarted one has no keys at
+    /// first. So with a filter on keys, restarts of other members can interrupt the lead for up to
+    /// `stable_for`.
+    ///
+    /// The watch asks `keep` again for each member when the members change, and when its results
+    /// are a second old. The lead follows its results without a wait for `stable_for`. If `keep`
+    /// owns a [`Node`] or its `Kv`, the watch keeps that node running.
     #[must_use]
     pub fn among(self, keep: impl Fn(&MemberInfo) -> bool + Send + Sync + 'static) -> Self {
         Self { filter: Some(Arc::new(keep)), filtered: None, ..self }

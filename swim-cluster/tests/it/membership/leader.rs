@@ -8,7 +8,9 @@ use swim_cluster::{
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
 
-use crate::support::{addr, alive, builder, cluster, options, sized, state, sweep, until};
+use crate::support::{
+    addr, alive, builder, cluster, cluster_of, options, sized, state, sweep, until,
+};
 
 const STABLE: Duration = Duration::from_secs(30);
 const SECOND: Duration = Duration::from_secs(1);
@@ -132,6 +134,34 @@ async fn each_role_has_its_own_leader() {
     assert_eq!((databases.live_count(), databases.local().name.as_str()), (2, "n1"));
     assert!(!databases.is_leader(STABLE, 2) && !databases.ring().contains("n1"));
     assert!(databases.has_quorum(3) && !databases.has_quorum(4));
+}
+
+/// The advice of `docs/tasks/leader-and-ring.md`: metadata for the role, and standby until ready.
+#[tokio::test(start_paused = true)]
+async fn leader_of_a_role_outlasts_restarting_followers() {
+    let network = Network::new();
+    let database = |number: u8, boot_epoch| {
+        let options = Options { boot_epoch, ..options(number.into()) };
+        builder(&network, number).options(options).metadata([("role", "db")])
+    };
+    let mut nodes = cluster_of(1..=3, |number| database(number, 1)).await;
+    let mut watch = nodes[0].watch_leader(STABLE, 3).among(|it| it.has_metadata("role", "db"));
+    watch.wait_for(|it| it.is_leader).await.unwrap();
+    let restarts = async {
+        for number in [2, 3] {
+            let node = &mut nodes[usize::from(number) - 1];
+            node.leave().await.unwrap();
+            sleep(SECOND).await;
+            *node = database(number, 2).standby(true).spawn().await.unwrap();
+            sleep(2 * SECOND).await;
+            node.set_standby(false).await.unwrap();
+        }
+        sleep(STABLE).await;
+    };
+    tokio::select! {
+        () = restarts => {}
+        lost = watch.wait_for(|it| !it.is_leader) => panic!("the lead has ended: {lost:?}"),
+    }
 }
 
 #[test]

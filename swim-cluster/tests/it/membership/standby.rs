@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use swim_cluster::{EventItem, Node, NodeBuilder, Options};
 use swim_transport::Network;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::leader::split;
-use crate::support::{Buffered, alive, builder, cluster, cluster_of, options, until};
+use crate::support::{Buffered, addr, alive, builder, cluster, cluster_of, options, until};
 
 const STABLE: Duration = Duration::from_secs(10);
 const SECOND: Duration = Duration::from_secs(1);
@@ -203,12 +204,35 @@ async fn stop_for_a_restart_keeps_the_keys() {
 }
 
 /// The recipe of `docs/tasks/leader-and-ring.md`.
-async fn start(builder: NodeBuilder<Buffered>) -> Node {
+async fn start(builder: NodeBuilder<Buffered>, expected: usize) -> Node {
     let node = builder.standby(true).spawn().await.unwrap();
     node.joined().await.unwrap();
-    until(&node, "a quorum", |members| members.has_quorum(3)).await;
+    until(&node, "a quorum", |members| members.has_quorum(expected)).await;
     node.set_standby(false).await.unwrap();
+    until(&node, "a majority", |members| members.ring().members().len() > expected / 2).await;
     node
+}
+
+#[tokio::test(start_paused = true)]
+async fn cold_start_gives_no_node_most_keys() {
+    // With a majority alone, nobody may wait for the others.
+    for started in [9, 5] {
+        let network = Network::new();
+        let mut starts = JoinSet::new();
+        for number in 1..=started {
+            network.set_delay(addr(number), SECOND / 1_000);
+            let builder = builder(&network, number);
+            starts.spawn(async move {
+                let node = start(builder, 9).await;
+                let ring = node.members().ring();
+                let is_own = |key: &u32| ring.owner(key.to_string()) == Some(node.name());
+                ((0..1_000).filter(is_own).count(), node)
+            });
+        }
+        for (keys, node) in starts.join_all().await {
+            assert!((1..300).contains(&keys), "{} of {started} owns {keys} keys", node.name());
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -219,9 +243,9 @@ async fn rolling_restart_stores_no_standby() {
         builder(&network, number).options(options).data_dir(folder.path().join(number.to_string()))
     };
     let mut nodes = <[Node; 3]>::from(tokio::join!(
-        start(stored(1, 1)),
-        start(stored(2, 1)),
-        start(stored(3, 1))
+        start(stored(1, 1), 3),
+        start(stored(2, 1), 3),
+        start(stored(3, 1), 3)
     ));
     sleep(STABLE + SECOND).await;
     for (boot_epoch, number) in (2..).zip([1, 2, 3, 1]) {
@@ -231,13 +255,14 @@ async fn rolling_restart_stores_no_standby() {
         // The last start shows that the data directory has no mark.
         *node = match boot_epoch {
             5 => stored(number, boot_epoch).spawn().await.unwrap(),
-            _ => start(stored(number, boot_epoch)).await,
+            _ => start(stored(number, boot_epoch), 3).await,
         };
         for node in &nodes {
             alive(node, 3).await;
             until(node, "a whole ring", |members| members.ring().members().len() == 3).await;
         }
-        let seen = lasting_leaders(&nodes, 2 * STABLE).await;
+        // The manual's pause between two restarts, which leaves no time without a leader.
+        let seen = lasting_leaders(&nodes, STABLE + SECOND).await;
         assert!(
             seen.iter().all(|names| names.len() == 2) && seen.last().unwrap() == "n1",
             "{seen:?}"
