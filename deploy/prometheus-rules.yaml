@@ -25,9 +25,9 @@ groups:
           summary: "Agent {{ or $labels.pod $labels.instance }} does not answer Prometheus"
           runbook: >-
             Run `swim members --name NAME` on another agent. If the member is alive, only its HTTP
-            API cannot be reached: check `http_addr`, the firewall and the TLS proxy. If the member
-            is dead, check the host, `systemctl status swim` or `kubectl describe pod`, and the end
-            of the agent's log. Exit code 1 means that a port, an address, the disk or DNS was not
+            API cannot be reached: check `http_addr`, the firewall and the TLS proxy. Otherwise
+            check the host, `systemctl status swim` or `kubectl describe pod`, and the end of the
+            agent's log. Exit code 1 means that a port, an address, the disk or DNS was not
             available. Exit code 2 means that the configuration is invalid.
 
       - alert: SwimMemberDead
@@ -193,7 +193,8 @@ groups:
             The operating system of the agent's host did not send them. `refused`: a firewall or
             network policy of this host blocks them. `unreachable`: there is no route. `too_large`:
             the interface's MTU is smaller than `protocol.datagram_budget` (1,232 bytes) plus 48
-            bytes of headers, so lower `protocol.datagram_budget`.
+            bytes of headers. Raise the MTU, or lower the budget to no less than 1,024. Below 1,046,
+            lower `protocol.metadata_limit` by as much.
             `buffer_full`: the send buffers are full or the link is saturated.
 
       # Connections to crashed members fail too: up to ten until a member is dead, and two for each
@@ -226,9 +227,10 @@ groups:
           runbook: >-
             The agents log the warning "two agents have this name", with the name and both
             addresses. Usual causes are a cloned machine with the same host name and a copied
-            configuration. Give one agent another `name` and restart it. Until then, only the agent
-            with the higher address is a member. A single warning is harmless if a killed agent was
-            restarted on another address.
+            configuration. Run `swim members --name NAME` on a third agent: the address that it
+            lists is the member. Stop the agent at the other address. To keep that agent, give it
+            another `name`, and delete the file `state` in its data directory. A single warning is
+            harmless if a killed agent was restarted on another address.
 
       - alert: SwimStateNotWritten
         expr: >-
