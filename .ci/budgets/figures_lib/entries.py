@@ -265,8 +265,11 @@ def keys() -> Entries:
 
     test = "cargo test --release -p swim-cluster --features kv --test it delivery"
     delivery = Command(f"{test} -- --ignored --nocapture", is_slow=True)
-    copies = delivery.printed(r"in three zones \| #")
-    yield Passage("members in three zones sends", [copies], DETAILS)
+    columns = (r" \| #", r" \|[^|]*\| #")
+    rates = [delivery.printed(f"while idle{it}").divided_by(1_000) for it in columns]
+    yield Passage("while all members are idle |", rates)
+    for after, row in [("of the key |", "changed key"), ("for one user event |", "user event")]:
+        yield Passage(after, [delivery.printed(f"copies of a {row}{it}") for it in columns])
     for link in ("over 1 Mbit/s", "over 64 kbit/s"):
         time, sent = (
             delivery.printed(rf"{link} \| # s"),

@@ -10,9 +10,9 @@ use swim_cluster::keys::Mode;
 pub(crate) enum Profile {
     /// Members on one machine.
     Local,
-    /// Members in one data centre.
+    /// Round trips of up to 400 ms, in one data centre or in several.
     Lan,
-    /// Round trips of half a second to one second.
+    /// Round trips of 400 ms to one second.
     Wan,
 }
 

@@ -8,12 +8,12 @@ impl GossipConfig {
         Self { probe_interval: 500, probe_timeout: 200, ..Self::default() }
     }
 
-    /// For members in one data centre; the same as the default.
+    /// For round trips of up to 400 ms, in one data centre or in several; the same as the default.
     pub fn lan() -> Self {
         Self::default()
     }
 
-    /// For members on several continents.
+    /// For round trips of 400 ms to one second. Failure detection takes five times as long.
     pub fn wan() -> Self {
         Self { probe_interval: 5_000, probe_timeout: 3_000, fanout: 4, ..Self::default() }
     }
@@ -25,12 +25,12 @@ impl AdvancedGossipConfig {
         Self { base: GossipConfig::local(), anti_entropy_interval: 15_000, ..Self::default() }
     }
 
-    /// For members in one data centre; the same as the default.
+    /// For round trips of up to 400 ms, in one data centre or in several; the same as the default.
     pub fn lan() -> Self {
         Self::default()
     }
 
-    /// For members on several continents.
+    /// For round trips of 400 ms to one second. Failure detection takes five times as long.
     pub fn wan() -> Self {
         Self { base: GossipConfig::wan(), anti_entropy_interval: 60_000, ..Self::default() }
     }
@@ -48,12 +48,12 @@ impl Options {
         }
     }
 
-    /// For members in one data centre; the same as the default.
+    /// For round trips of up to 400 ms, in one data centre or in several; the same as the default.
     pub fn lan() -> Self {
         Self::default()
     }
 
-    /// For members on several continents.
+    /// For round trips of 400 ms to one second. Failure detection takes five times as long.
     pub fn wan() -> Self {
         Self {
             gossip: AdvancedGossipConfig::wan(),

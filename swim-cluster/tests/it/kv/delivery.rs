@@ -138,6 +138,24 @@ async fn print_table() {
     let workers =
         format!("a reader has the keys of {} of 4 live members", rolling_deployment().await);
     row("a rolling deployment near the total limit", workers);
-    row("a change of 800 bytes among 60 members in three zones", zones(60).await);
-    row("the same among 1,000", zones(1_000).await);
+    row("a change of 800 bytes among 1,000 members in three zones", zones(1_000).await);
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "prints figures"]
+async fn print_traffic_between_zones() {
+    let zones = Zones::start(60, 3).await;
+    let change = zones.copies_per_change(800).await;
+    let idle = zones.idle_rate().await;
+    let event = zones.copies_per_event(800).await;
+    zones.remove_metadata().await;
+    let plain_change = zones.copies_per_change(800).await;
+    let plain_event = zones.copies_per_event(800).await;
+    println!(
+        "\n| between three zones of 20 members | with `zone` | without |\n|---|---|---|\n\
+         | bytes per second while idle | {idle:.0} | {:.0} |\n\
+         | copies of a changed key | {change:.1} | {plain_change:.1} |\n\
+         | copies of a user event | {event:.1} | {plain_event:.1} |",
+        zones.idle_rate().await
+    );
 }

@@ -87,6 +87,34 @@ impl Zones {
         }
         (self.far_bytes() - before - (before - start)) / f64::from(CHANGES) / size as f64
     }
+
+    /// Returns the bytes per second between zones while nothing changes.
+    pub(crate) async fn idle_rate(&self) -> f64 {
+        let start = self.far_bytes();
+        sleep(60 * SECOND).await;
+        (self.far_bytes() - start) / 60.0
+    }
+
+    /// Returns the bytes between zones for one user event, as copies of its payload.
+    pub(crate) async fn copies_per_event(&self, size: usize) -> f64 {
+        const EVENTS: u8 = 20;
+        let idle = self.idle_rate().await;
+        let start = self.far_bytes();
+        for round in 0..EVENTS {
+            self.nodes[1].send_event("e", vec![round; size]).await.unwrap();
+            // Each event has ended its gossip before the next one.
+            sleep(5 * SECOND).await;
+        }
+        ((self.far_bytes() - start) / f64::from(EVENTS) - 5.0 * idle) / size as f64
+    }
+
+    /// Removes the metadata `zone`. The traffic still counts by the former zones.
+    pub(crate) async fn remove_metadata(&self) {
+        for node in &self.nodes {
+            node.remove_metadata("zone").await.unwrap();
+        }
+        sleep(60 * SECOND).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
