@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
+from functools import partial
 
 from kubernetes_lib.installations import credentials, info
-from kubernetes_lib.namespace import Namespace, until
+from kubernetes_lib.namespace import Namespace, Pod, until
 from lib.cargo import ROOT
 from lib.releases import RELEASES
 
@@ -17,6 +18,10 @@ name: shop
 version: 1.0.0
 dependencies: [{name: swim, version: "*", condition: swim.enabled}]
 """
+
+
+def has_no_problem(namespace: Namespace, pod: Pod) -> bool:
+    return not info(namespace, pod, "problems")
 
 
 def older_chart(namespace: Namespace) -> None:
@@ -31,8 +36,15 @@ def older_chart(namespace: Namespace) -> None:
         for pod in namespace.until_formed(2):
             assert (info(namespace, pod, "version") == FIRST_CHART.version) == is_old
     assert credentials(namespace) == first, "Helm has replaced a Secret"
-    namespace.run(f"kubectl delete secret swim-keyring && {upgrade}")
-    assert "swim-keyring" not in namespace.run("kubectl get secrets")
+
+    # The old values are given again, and the full name of the seed does not exist.
+    upgrade = "helm upgrade swim deploy/helm/swim --set replicas=2,clusterDomain=other.example"
+    namespace.run(f"{upgrade} && {ROLLOUT}")
+    for pod in namespace.until_formed(2):
+        until("the agent shows no problem", partial(has_no_problem, namespace, pod))
+    assert credentials(namespace) == first, "Helm has replaced a Secret"
+    namespace.run(f"kubectl delete secret swim-keyring swim-token && {upgrade}")
+    assert not {"swim-keyring", "swim-token"} & set(namespace.run("kubectl get secrets").split())
 
 
 def dependency(namespace: Namespace) -> None:

@@ -2,8 +2,7 @@
 # with the prefix `swim-` unless the release's name begins with `swim`. NAME is that name.
 # It can have 52 characters, and no dot.
 
-# Only for the `condition` of a parent chart.
-enabled: true
+# A parent chart can use `enabled` as its condition. A default here would override its tags.
 
 image:
   repository: registry.example/swim
@@ -20,7 +19,8 @@ replicas: 3
 
 # Name of the cluster. Default: NAME.NAMESPACE. Existing volumes refuse another name.
 cluster: ""
-# The DNS domain of Kubernetes. It matters only if pods have `ndots` below 3.
+# The DNS domain of Kubernetes, for the full name of the seed. "" leaves only the short name, which
+# needs `ndots` of 3 or more.
 clusterDomain: cluster.local
 
 # How long a dead member stays listed and raises alerts. SwimMembersMissing needs more than 5m.
@@ -69,7 +69,7 @@ resources:
 podLabels: {}
 podAnnotations: {}
 # Both add to settings that meet the Pod Security level `restricted`. If your platform assigns the
-# IDs, as OpenShift does, set `podSecurityContext` or each ID to null.
+# IDs, as OpenShift does, set `podSecurityContext` to null, or each ID to "".
 podSecurityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
 securityContext: {}
 
@@ -79,3 +79,6 @@ tolerations: []
 affinity: {}
 # Default: a StatefulSet prefers different nodes. The default labelSelector selects the agents.
 topologySpreadConstraints: []
+
+# Do not change this. An upgrade from 0.8.0 with --reuse-values lacks it, and all later defaults.
+hasPodDefaults: true

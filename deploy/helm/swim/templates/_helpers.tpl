@@ -47,14 +47,25 @@ are repeated here. Otherwise a missing ID means that the user has removed it.
 */}}
 {{- define "swim.podSecurityContext" -}}
 {{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
-{{- if lt (len (pick .Values "enabled" "clusterDomain" "priorityClassName")) 3 }}
+{{- if not .Values.hasPodDefaults }}
 {{- $context = merge $context (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) }}
 {{- end }}
 {{- range $key, $value := .Values.podSecurityContext }}
 {{- $_ := set $context $key $value }}
-{{- if kindIs "invalid" $value }}{{ $_ := unset $context $key }}{{ end }}
+{{- if or (kindIs "invalid" $value) (eq (toString $value) "") }}{{ $_ := unset $context $key }}{{ end }}
 {{- end }}
 {{- toYaml $context }}
+{{- end }}
+
+{{/* Kubernetes refuses a request above the limit, so a lower limit lowers the default request. */}}
+{{- define "swim.resources" -}}
+{{- $resources := deepCopy .Values.resources }}
+{{- $request := dig "requests" "memory" "" $resources | toString }}
+{{- $limit := dig "limits" "memory" "" $resources | toString }}
+{{- if and (eq $request "32Mi") (regexMatch "^([12][0-9]|3[0-3])Mi?$" $limit) }}
+{{- $_ := set $resources.requests "memory" $limit }}
+{{- end }}
+{{- toYaml $resources }}
 {{- end }}
 
 {{/* Empty if the cluster has no agents of this release, of either kind. */}}

@@ -90,9 +90,10 @@ spec:
             # The short name could resolve outside of the cluster while the Service has no address.
             - --join={{ $name }}.$(POD_NAMESPACE).svc:7946
             {{- /* Before 0.9.0, a name that does not exist keeps a single agent unready. */}}
-            {{- if not (regexMatch "^v?0\\.[0-8]\\." (.Values.image.tag | default "")) }}
+            {{- $isOldImage := regexMatch "^v?0\\.[0-8]([^0-9]|$)" (.Values.image.tag | default "") }}
+            {{- $domain := hasKey .Values "clusterDomain" | ternary .Values.clusterDomain "cluster.local" | trimSuffix "." }}
+            {{- if and $domain (not $isOldImage) }}
             # With `ndots` below 3, only the full name resolves. One of the two names is enough.
-            {{- $domain := .Values.clusterDomain | default "cluster.local" | trimSuffix "." }}
             - --join={{ $name }}.$(POD_NAMESPACE).svc.{{ $domain }}.:7946
             {{- end }}
             - --data-dir=/var/lib/swim
@@ -156,7 +157,7 @@ spec:
           {{- end }}
           # Set no CPU limit: a throttled agent misses probes and may be marked dead.
           resources:
-            {{- toYaml .Values.resources | nindent 12 }}
+            {{- include "swim.resources" . | nindent 12 }}
           securityContext:
             {{- include "swim.securityContext" . | nindent 12 }}
           volumeMounts:
