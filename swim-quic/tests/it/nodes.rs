@@ -14,7 +14,7 @@ use swim_cluster::{
     Codec, EventItem, EventStream, MemberState, Node, Options, ProtobufCodec, Query,
 };
 use swim_quic::{Identity, Mode, QuicTransport};
-use swim_transport::{Hooked, MemoryTransport, Network, Transport};
+use swim_transport::{Faulty, Hooked, MemoryTransport, Network, Transport};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufWriter};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -365,4 +365,29 @@ async fn handshake_that_begins_with_its_close_leaves_nothing() {
     drop(client);
     sleep(Duration::from_secs(30)).await;
     assert_eq!(tasks(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn answers_arrive_over_lossy_quic() {
+    let (network, authority) = (Network::new(), Authority::new());
+    let (mut nodes, mut faults) = (Vec::new(), Vec::new());
+    for number in 1..=8 {
+        let name = format!("n{number}");
+        let inner = Faulty::new(network.bind(addr(number)).expect("a free address"), number.into());
+        faults.push(inner.faults());
+        let transport = QuicTransport::over(inner, authority.identity(&name), Mode::Require);
+        let options = Options { seed: Some(number.into()), ..Options::lan() };
+        let builder = Node::builder().name(name).transport(transport).options(options);
+        let node = builder.join([addr(1).to_string()]).spawn().await.expect("a node");
+        node.handle_queries("load", async |_| Ok("0.7".into()));
+        nodes.push(node);
+    }
+    sleep(Duration::from_secs(15)).await;
+    faults.iter().for_each(|it| it.set_loss(0.05));
+    for asker in &nodes {
+        let mut answers = asker.query(Query::new("load")).await.expect("a running node");
+        for _ in &nodes {
+            assert!(answers.next_answer().await.is_some(), "{}", asker.name());
+        }
+    }
 }

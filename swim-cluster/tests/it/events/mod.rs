@@ -2,6 +2,7 @@
 
 mod bursts;
 mod handlers;
+mod lost_answers;
 mod slow_readers;
 mod streams;
 mod streams_only;

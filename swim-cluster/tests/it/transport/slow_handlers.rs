@@ -132,3 +132,13 @@ async fn late_grown_answer_arrives_at_once() {
     let (times, errors) = run(&nodes[1..], Load { count: 200, ..BURST }).await;
     assert!(errors.is_empty() && times[199] < 2_100 * MS, "{:?}", times.last());
 }
+
+#[tokio::test(start_paused = true)]
+#[ignore = "prints figures"]
+async fn print_delivery_to_slow_handler() {
+    let nodes = start(&Network::new(), 1, 100 * MS).await;
+    let (burst, _) = run(&nodes[1..], BURST).await;
+    let (steady, _) = run(&nodes[1..], Load { count: 10_000, pause: MS / 2, ..BURST }).await;
+    println!("a burst takes {} ms", burst[999].as_millis());
+    println!("a steady request takes {} ms", steady[5_000].as_millis());
+}
