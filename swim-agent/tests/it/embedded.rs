@@ -63,11 +63,11 @@ async fn within_timeout<T>(future: impl Future<Output = T>) -> T {
 
 #[test]
 fn member_list_shows_a_standby() {
-    let service = Service::start(|app, node| app.nest("/swim", open_api(node)));
-    let address = format!("http://{}/swim", service.address);
+    let service = Service::start(|_, node| open_api(node));
+    let address = service.address.to_string();
     for (is_standby, state) in [(true, "  alive (standby)  "), (false, "  alive  ")] {
         service.runtime.block_on(service.node.set_standby(is_standby)).unwrap();
-        let list = service.text("/swim/v1/members");
+        let list = service.text("/v1/members");
         assert!(list.contains(&format!(r#""state":"alive","standby":{is_standby}"#)), "{list}");
         let table = stdout(&run(&["members", "--http-addr", &address]));
         assert!(table.contains(state), "{table}");

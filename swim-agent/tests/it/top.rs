@@ -328,7 +328,7 @@ fn failing_service_is_on_the_first_screen() {
     let mut screen = Screen::top(&a, (100, 24));
     screen.until("starting");
     b.ok(&["service", "fail", "shop", "--output=disk full"]);
-    screen.until(r"critical  v\u{202e}2  ttl: disk full");
+    screen.until(r"critical  127.0.0.1:80  v\u{202e}2  ttl: disk full");
     screen.until("shop on b  starting -> critical");
     screen.press("v\r");
     screen.until("critical     shop  127.0.0.1:80");
@@ -365,12 +365,13 @@ fn ten_thousand_members_fit_on_a_small_screen() {
     let address = fake_idle_agent(info, members(10_000));
     let mut screen =
         Screen::start(crate::common::swim(&["top", "--http-addr", &address]), (40, 10));
-    screen.until("n00003");
+    screen.until("n00002");
+    screen.until("(3 of 10000 rows)");
     screen.press("\x1b[F");
     screen.until("n09999");
     screen.press("/n0777\r");
     screen.until("10 of 10000 with n0777");
-    screen.until("n07776");
+    screen.until("n07777");
     screen.press("q");
     assert!(screen.ended().success());
 }
