@@ -33,6 +33,7 @@ JUDGES = (
     "deliveries",
     "leader",
     "leaves",
+    "replacements",
     "revivals",
     "standing",
 )
