@@ -1,6 +1,9 @@
 //! Compiles the examples in `docs/` as doc tests. No package of a shipped crate has these pages.
 #![cfg(doctest)]
 
+#[doc = include_str!("../../../README.md")]
+mod readme {}
+
 #[doc = include_str!("../../../docs/tasks/embedding.md")]
 mod embedding {}
 
