@@ -29,13 +29,13 @@ struct DelayedMessages {
 
 /// Messages that wait until a former member answers at its last address.
 #[derive(Debug, Default)]
-pub(crate) struct FormerMembers {
+pub(crate) struct DelayedSends {
     /// Oldest first.
     delayed: VecDeque<DelayedMessages>,
     log: LogLimit,
 }
 
-impl FormerMembers {
+impl DelayedSends {
     /// Delays a message instead of an older one of the same kind.
     pub(super) fn delay(
         &mut self,
@@ -104,19 +104,19 @@ mod tests {
 
     #[test]
     fn delayed_messages_are_bounded_and_expire() {
-        let mut former = FormerMembers::default();
+        let mut delayed = DelayedSends::default();
         let now = Instant::now();
         let message = || GossipMessage::SyncRequest { from: "a".into() };
         let addr = |port| SocketAddr::from(([10, 0, 0, 1], port));
         for port in 0..=MAX_ADDRESSES as u16 {
             for _ in 0..10 {
-                former.delay(addr(port), message(), true, now);
+                delayed.delay(addr(port), message(), true, now);
             }
         }
-        assert!(former.take(&addr(0)).is_none());
-        assert_eq!(former.take(&addr(1)).unwrap().messages.len(), 1, "the latest of its kind");
-        assert!(former.take(&addr(1)).is_none());
-        former.delay(addr(1), message(), true, now + TIMEOUT);
-        assert_eq!(former.delayed.len(), 1, "the others are outdated");
+        assert!(delayed.take(&addr(0)).is_none());
+        assert_eq!(delayed.take(&addr(1)).unwrap().messages.len(), 1, "the latest of its kind");
+        assert!(delayed.take(&addr(1)).is_none());
+        delayed.delay(addr(1), message(), true, now + TIMEOUT);
+        assert_eq!(delayed.delayed.len(), 1, "the others are outdated");
     }
 }

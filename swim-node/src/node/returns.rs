@@ -26,7 +26,7 @@ impl NodeCore {
     #[cold]
     pub(super) fn handle_return(&mut self, gap: Gap, lasted: Duration) {
         let Self { env, joiner, outbox, view, wake_up, .. } = self;
-        joiner.acceptance.handle_absence(env.now);
+        joiner.acceptance.recount_probes(env.now);
         match gap {
             // The protocol sees this gap on its own clock. `set_time` has suspended the lead,
             // because that must precede the new time.

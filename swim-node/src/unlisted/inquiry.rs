@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use swim_core::{MemberId, MemberState};
 
-use super::{Absence, missed_leaves};
+use super::{Fate, missed_leaves};
 use crate::event::MemberEvent;
 use crate::extension::{Context, Extension, ExtensionId, INQUIRY, Need};
 use crate::view::member_view::MemberView;
@@ -28,8 +28,7 @@ const ANSWER: u8 = 1;
 const CONFIRMATION: u8 = 2;
 const LEAVES: u8 = 3;
 /// The states in the order of their numbers on the wire.
-const STATES: [Absence; 5] =
-    [Absence::Awaited, Absence::Missing, Absence::Failed, Absence::Left, Absence::Removed];
+const STATES: [Fate; 5] = [Fate::Awaited, Fate::Missing, Fate::Failed, Fate::Left, Fate::Removed];
 
 /// Pause between two questions while members are awaited, or unconfirmed ones are suspected.
 const QUICK_PAUSE: Duration = Duration::from_millis(500);
@@ -52,44 +51,44 @@ pub(crate) struct Inquiry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Item<'a> {
     name: &'a str,
-    absence: Absence,
+    fate: Fate,
     /// In an answer, the time since the death, the leave or the removal. In a question, the time in
     /// which the asker has not seen the member come back.
     age: Duration,
 }
 
 /// Returns true if a member in the state `own` takes the state that a peer reports.
-fn is_news(own: Absence, reported: Absence) -> bool {
+fn is_news(own: Fate, reported: Fate) -> bool {
     match reported {
-        Absence::Removed => own.is_expected(),
+        Fate::Removed => own.is_expected(),
         // The member may have come back and failed since. Only `missed_leaves` rules that out.
-        Absence::Left | Absence::Expired => matches!(own, Absence::Awaited | Absence::Missing),
+        Fate::Left | Fate::Expired => matches!(own, Fate::Awaited | Fate::Missing),
         // This node first has to try the member itself.
-        Absence::Failed => own == Absence::Missing,
-        Absence::Awaited | Absence::Missing => false,
+        Fate::Failed => own == Fate::Missing,
+        Fate::Awaited | Fate::Missing => false,
     }
 }
 
 /// Returns what this node knows about a member that a peer has asked for.
 fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
     let unlisted = cx.unlisted();
-    let item = |absence, since| Some(Item { absence, age: cx.now() - since, ..asked });
+    let item = |fate, since| Some(Item { fate, age: cx.now() - since, ..asked });
     if let Some(member) = cx.record(asked.name).filter(|it| it.state != MemberState::Left) {
-        return item(Absence::Failed, member.last_update).filter(|_| !member.state.is_live());
+        return item(Fate::Failed, member.last_update).filter(|_| !member.state.is_live());
     }
     let Some(entry) = unlisted.table.get(asked.name) else {
-        let is_gone = asked.absence == Absence::Awaited && unlisted.is_unknown_gone(cx.now());
-        return item(Absence::Left, cx.now()).filter(|_| is_gone);
+        let is_gone = asked.fate == Fate::Awaited && unlisted.is_unknown_gone(cx.now());
+        return item(Fate::Left, cx.now()).filter(|_| is_gone);
     };
     // Even after an older step, this node would have seen the member's return, unless it has
     // restarted since.
     let is_current = cx.now() - entry.since < asked.age
-        || asked.absence != Absence::Failed && entry.since > unlisted.started;
-    match entry.absence {
-        Absence::Failed => item(Absence::Failed, entry.since),
-        Absence::Removed if is_current => item(Absence::Removed, entry.since),
+        || asked.fate != Fate::Failed && entry.since > unlisted.started;
+    match entry.fate {
+        Fate::Failed => item(Fate::Failed, entry.since),
+        Fate::Removed if is_current => item(Fate::Removed, entry.since),
         // The cluster no longer lists an expired member, and neither must the asker.
-        Absence::Left | Absence::Expired if is_current => item(entry.absence, entry.since),
+        Fate::Left | Fate::Expired if is_current => item(entry.fate, entry.since),
         _ => None,
     }
 }
@@ -97,7 +96,7 @@ fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
 /// Returns true if a question is about awaited members, and this node knows that they are absent.
 fn can_confirm(cx: &Context<'_>, question: &[u8]) -> bool {
     let own = cx.unlisted();
-    if !items(question).any(|it| it.absence == Absence::Awaited) {
+    if !items(question).any(|it| it.fate == Fate::Awaited) {
         return false;
     }
     // After an absence, this node passes on no suspect, so the asker would wait for those in vain.
@@ -114,8 +113,8 @@ fn can_confirm(cx: &Context<'_>, question: &[u8]) -> bool {
     own.is_confirmed || !own.is_starting() && (is_established || asked.all(is_explained))
 }
 
-fn push_item(frame: &mut Vec<u8>, Item { name, absence, age }: Item<'_>) {
-    if let Some(state) = STATES.iter().position(|it| *it == absence)
+fn push_item(frame: &mut Vec<u8>, Item { name, fate, age }: Item<'_>) {
+    if let Some(state) = STATES.iter().position(|it| *it == fate)
         && let Ok(len) = u8::try_from(name.len())
     {
         frame.push(state as u8);
@@ -132,11 +131,7 @@ fn items(mut bytes: &[u8]) -> impl Iterator<Item = Item<'_>> + Clone {
         let (name, rest) = rest.split_at_checked(len.into())?;
         bytes = rest;
         let age = Duration::from_secs(u32::from_be_bytes(age).into());
-        Some(Item {
-            name: str::from_utf8(name).ok()?,
-            absence: *STATES.get(usize::from(state))?,
-            age,
-        })
+        Some(Item { name: str::from_utf8(name).ok()?, fate: *STATES.get(usize::from(state))?, age })
     })
 }
 
@@ -152,7 +147,7 @@ fn ask_about_listed(cx: &mut Context<'_>, peer: &MemberId) {
     let (before, after) = names.split_at(random % names.len().max(1));
     for name in after.iter().chain(before) {
         let len = frame.len();
-        push_item(&mut frame, Item { name, absence: Absence::Failed, age: Duration::MAX });
+        push_item(&mut frame, Item { name, fate: Fate::Failed, age: Duration::MAX });
         if frame.len() > room && len > 1 {
             frame.truncate(len);
             break;
@@ -169,15 +164,15 @@ impl Inquiry {
         let (is_urgent, room) = (cx.unlisted().has_awaited(), cx.max_datagram_frame());
         let (mut frame, mut last) = (vec![QUESTION], "");
         let mut entries = cx.unlisted().table.after(&self.asked_until).filter(|(_, entry)| {
-            entry.absence == Absence::Awaited
-                || !is_urgent && matches!(entry.absence, Absence::Missing | Absence::Failed)
+            entry.fate == Fate::Awaited
+                || !is_urgent && matches!(entry.fate, Fate::Missing | Fate::Failed)
         });
         let is_complete = entries.all(|(name, entry)| {
             let len = frame.len();
             // The death is no measure: after an outage, this node's verdict follows the removal.
             let returned = cx.unlisted().failed.get(name).and_then(MemberView::last_return);
             let age = cx.now() - returned.unwrap_or(entry.since);
-            push_item(&mut frame, Item { name, absence: entry.absence, age });
+            push_item(&mut frame, Item { name, fate: entry.fate, age });
             if frame.len() > room && len > 1 {
                 frame.truncate(len);
                 return false;
@@ -200,15 +195,15 @@ impl Inquiry {
         }
         let (mut frame, mut leaves) = (vec![ANSWER], vec![LEAVES]);
         for asked in items(question) {
-            if asked.absence == Absence::Failed {
+            if asked.fate == Fate::Failed {
                 missed_leaves::report(cx, asked.name, &mut leaves);
             }
-            match report(cx, asked).filter(|it| is_news(asked.absence, it.absence)) {
+            match report(cx, asked).filter(|it| is_news(asked.fate, it.fate)) {
                 // It travels as an old failure, so that it still guards a change of keys. The leave
                 // is for an asker that ignores this failure.
-                Some(item) if item.absence == Absence::Expired => {
-                    push_item(&mut frame, Item { absence: Absence::Failed, ..item });
-                    push_item(&mut frame, Item { absence: Absence::Left, ..item });
+                Some(item) if item.fate == Fate::Expired => {
+                    push_item(&mut frame, Item { fate: Fate::Failed, ..item });
+                    push_item(&mut frame, Item { fate: Fate::Left, ..item });
                 }
                 Some(item) => push_item(&mut frame, item),
                 None => {}
@@ -221,12 +216,12 @@ impl Inquiry {
 
     fn handle_answer(&mut self, cx: &mut Context<'_>, peer: &MemberId, answer: &[u8]) {
         let mut has_news = false;
-        for Item { name, mut absence, age } in items(answer) {
-            if absence == Absence::Failed && age >= cx.unlisted().missing_retention {
-                absence = Absence::Expired;
+        for Item { name, mut fate, age } in items(answer) {
+            if fate == Fate::Failed && age >= cx.unlisted().missing_retention {
+                fate = Fate::Expired;
             }
-            if cx.unlisted().absence(name).is_some_and(|own| is_news(own, absence)) {
-                has_news |= cx.unlisted_mut().resolve(name, absence, age);
+            if cx.unlisted().fate(name).is_some_and(|own| is_news(own, fate)) {
+                has_news |= cx.unlisted_mut().resolve(name, fate, age);
             }
         }
         // This peer probably knows about the others too.
@@ -291,8 +286,11 @@ mod tests {
     #[test]
     fn items_end_at_the_first_damaged_one() {
         let (mut frame, age) = (Vec::new(), Duration::from_secs(258));
-        let written = [("a", Absence::Awaited), ("db", Absence::Removed)]
-            .map(|(name, absence)| Item { name, absence, age });
+        let written = [("a", Fate::Awaited), ("db", Fate::Removed)].map(|(name, fate)| Item {
+            name,
+            fate,
+            age,
+        });
         written.into_iter().for_each(|item| push_item(&mut frame, item));
         assert_eq!(frame, [0, 0, 0, 1, 2, 1, b'a', 4, 0, 0, 1, 2, 2, b'd', b'b']);
         assert!(items(&frame).eq(written));

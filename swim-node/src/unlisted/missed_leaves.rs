@@ -9,7 +9,7 @@
 
 use swim_core::{Incarnation, MemberState};
 
-use super::Absence;
+use super::Fate;
 use crate::extension::Context;
 
 /// A leave in a frame: a byte that is 1 if it was forced, the incarnation, and the name after its
@@ -64,9 +64,9 @@ pub(super) fn candidates<'c>(cx: &'c Context<'_>) -> Vec<&'c str> {
 /// Adds the leave of a member to an answer, if this node has evidence of it.
 pub(super) fn report(cx: &Context<'_>, name: &str, frame: &mut Vec<u8>) {
     let Some(entry) = cx.unlisted().table.get(name) else { return };
-    let is_forced = entry.absence == Absence::Removed;
+    let is_forced = entry.fate == Fate::Removed;
     if let Some(incarnation) = entry.incarnation
-        && (is_forced || entry.absence == Absence::Left)
+        && (is_forced || entry.fate == Fate::Left)
     {
         Leave { name, incarnation, is_forced }.push(frame);
     }

@@ -32,7 +32,7 @@ use crate::diagnostics::status::Missing;
 use crate::stored::{Change, Place, Standing, Stored};
 use crate::view::member_view::MemberView;
 use crate::view::members::failed::FailedList;
-pub(crate) use table::Absence;
+pub(crate) use table::Fate;
 use table::{Entry, Table};
 use wait::Wait;
 
@@ -112,35 +112,35 @@ impl Unlisted {
         (self.has_changed, self.epoch) = (true, stored.epoch);
         for (name, place) in &stored.members {
             let (since, time) = place.changed(&self.clock);
-            let absence = match place.standing {
+            let fate = match place.standing {
                 Standing::Live if !allowed.has(&place.address) => continue,
                 Standing::Live if place.is_missing_after(stored.former_epoch) => {
                     let place = Place::missing(place.address, self.epoch, time);
                     self.unstored.push(Change::Member { name: name.clone(), place });
-                    Absence::Missing
+                    Fate::Missing
                 }
-                Standing::Live => Absence::Awaited,
+                Standing::Live => Fate::Awaited,
                 Standing::Dead => {
                     self.add_failed(MemberView::dead(name, place, &self.clock), place.incarnation);
                     continue;
                 }
-                Standing::Left => Absence::Left,
-                Standing::Removed => Absence::Removed,
+                Standing::Left => Fate::Left,
+                Standing::Removed => Fate::Removed,
             };
             let Place { address, incarnation, .. } = *place;
-            self.put(name, Entry { address, absence, since, incarnation });
+            self.put(name, Entry { address, fate, since, incarnation });
         }
         self.expire(self.started);
         self.wait = Some(Wait::new(pause, &self.wanted(), self.started));
     }
 
     fn put(&mut self, name: &str, entry: Entry) {
-        if entry.absence != Absence::Failed {
+        if entry.fate != Fate::Failed {
             self.has_changed |= self.failed.remove(name);
         }
         let Some((name, evicted)) = self.table.insert(name, entry) else { return };
         self.has_evicted = true;
-        if evicted.absence == Absence::Failed {
+        if evicted.fate == Fate::Failed {
             self.evicted_death = self.evicted_death.max(Some(evicted.since));
             self.has_changed |= self.failed.remove(&name);
         }
@@ -149,9 +149,9 @@ impl Unlisted {
     fn add_failed(&mut self, member: MemberView, incarnation: Option<Incarnation>) {
         let (name, now) = (member.name.clone(), self.clock.now());
         let (address, since) = (member.address, member.changed_at().unwrap_or(now));
-        let entry = Entry { address, absence: Absence::Failed, since, incarnation };
+        let entry = Entry { address, fate: Fate::Failed, since, incarnation };
         if now - since >= self.failed_retention {
-            return self.put(&name, Entry { absence: Absence::Expired, ..entry });
+            return self.put(&name, Entry { fate: Fate::Expired, ..entry });
         }
         self.failed.put(member);
         self.has_changed = true;
@@ -167,10 +167,10 @@ impl Unlisted {
         let (name, address) = (event.member.as_str(), event.address);
         let incarnation = Some(event.incarnation);
         if event.reason.is_removal() {
-            self.set(name, address, Absence::Removed, Duration::ZERO, incarnation);
+            self.set(name, address, Fate::Removed, Duration::ZERO, incarnation);
         } else if event.state == Some(MemberState::Left) {
             let since = self.clock.now();
-            self.put(name, Entry { address, absence: Absence::Left, since, incarnation });
+            self.put(name, Entry { address, fate: Fate::Left, since, incarnation });
         } else if event.kind != EventKind::Forgotten {
             if self.table.remove(name).is_some() {
                 self.has_changed |= self.failed.remove(name);
@@ -184,21 +184,21 @@ impl Unlisted {
 
     /// Notes that an expected member has failed, left or was removed, `age` ago. Returns false for
     /// any other member.
-    pub(crate) fn resolve(&mut self, name: &str, absence: Absence, age: Duration) -> bool {
-        let entry = self.table.get(name).filter(|it| it.absence.is_expected());
-        entry.inspect(|it| self.set(name, it.address, absence, age, it.incarnation)).is_some()
+    pub(crate) fn resolve(&mut self, name: &str, fate: Fate, age: Duration) -> bool {
+        let entry = self.table.get(name).filter(|it| it.fate.is_expected());
+        entry.inspect(|it| self.set(name, it.address, fate, age, it.incarnation)).is_some()
     }
 
     /// Notes that an expected member has left at this incarnation. A later failure stays, unless an
     /// operator has forced the leave.
     pub(crate) fn record_leave(&mut self, name: &str, incarnation: Incarnation, is_forced: bool) {
-        let Some(entry) = self.table.get(name).filter(|it| it.absence.is_expected()) else {
+        let Some(entry) = self.table.get(name).filter(|it| it.fate.is_expected()) else {
             return;
         };
         let incarnation = Some(incarnation);
         if is_forced || entry.incarnation <= incarnation {
-            let absence = if is_forced { Absence::Removed } else { Absence::Left };
-            self.set(name, entry.address, absence, Duration::ZERO, incarnation);
+            let fate = if is_forced { Fate::Removed } else { Fate::Left };
+            self.set(name, entry.address, fate, Duration::ZERO, incarnation);
         }
     }
 
@@ -206,16 +206,16 @@ impl Unlisted {
         &mut self,
         name: &str,
         address: SocketAddr,
-        absence: Absence,
+        fate: Fate,
         age: Duration,
         incarnation: Option<Incarnation>,
     ) {
         let time = self.clock.system_time().checked_sub(age).unwrap_or(UNIX_EPOCH);
-        let mut place = match absence {
-            Absence::Awaited | Absence::Missing => Place::missing(address, self.epoch, time),
-            Absence::Failed | Absence::Expired => Place::at_time(address, Standing::Dead, time),
-            Absence::Left => Place::at_time(address, Standing::Left, time),
-            Absence::Removed => Place::at_time(address, Standing::Removed, time),
+        let mut place = match fate {
+            Fate::Awaited | Fate::Missing => Place::missing(address, self.epoch, time),
+            Fate::Failed | Fate::Expired => Place::at_time(address, Standing::Dead, time),
+            Fate::Left => Place::at_time(address, Standing::Left, time),
+            Fate::Removed => Place::at_time(address, Standing::Removed, time),
         };
         place.incarnation = incarnation;
         self.unstored.push(Change::Member { name: name.to_owned(), place });
@@ -225,22 +225,20 @@ impl Unlisted {
             }
             _ => {
                 let since = self.clock.now().checked_sub(age).unwrap_or(self.started);
-                self.put(name, Entry { address, absence, since, incarnation });
+                self.put(name, Entry { address, fate, since, incarnation });
             }
         }
     }
 
     /// Stops listing the members that died or went missing too long ago.
     pub(crate) fn expire(&mut self, now: Instant) {
-        while let Some((name, age)) =
-            self.table.overdue(Absence::Missing, self.missing_retention, now)
+        while let Some((name, age)) = self.table.overdue(Fate::Missing, self.missing_retention, now)
         {
-            self.resolve(&name, Absence::Expired, age);
+            self.resolve(&name, Fate::Expired, age);
         }
-        while let Some((name, _)) = self.table.overdue(Absence::Failed, self.failed_retention, now)
-        {
+        while let Some((name, _)) = self.table.overdue(Fate::Failed, self.failed_retention, now) {
             let Some(entry) = self.table.get(&name) else { return };
-            self.put(&name, Entry { absence: Absence::Expired, ..entry });
+            self.put(&name, Entry { fate: Fate::Expired, ..entry });
         }
     }
 
@@ -258,22 +256,22 @@ impl Unlisted {
         self.joined = is_ready.then(|| self.joined.unwrap_or(now));
         // A node that was cut off before its restart has given up the others in error.
         let lacks_members = self.has_awaited()
-            || !is_in_touch && (self.has_unseen() || self.table.count(Absence::Failed) > 0);
+            || !is_in_touch && (self.has_unseen() || self.table.count(Fate::Failed) > 0);
         let is_over = |wait: &mut Wait| {
             wait.set_contact(is_ready && is_in_touch, now);
             is_ready && (!lacks_members || wait.end() <= now)
         };
         let Some(wait) = self.wait.take_if(is_over) else { return };
-        wait.log_end(&self.summary(&[Absence::Awaited]), now);
+        wait.log_end(&self.summary(&[Fate::Awaited]), now);
         self.has_changed = true;
-        for (_, name) in Vec::from_iter(self.table.oldest(Absence::Awaited).cloned()) {
-            self.resolve(&name, Absence::Missing, Duration::ZERO);
+        for (_, name) in Vec::from_iter(self.table.oldest(Fate::Awaited).cloned()) {
+            self.resolve(&name, Fate::Missing, Duration::ZERO);
         }
     }
 
     /// Lets the next start take the awaited members for missing. The wait of this run goes on.
     pub(crate) fn store_awaited_as_missing(&mut self) {
-        for (name, entry) in self.table.after("").filter(|(_, it)| it.absence == Absence::Awaited) {
+        for (name, entry) in self.table.after("").filter(|(_, it)| it.fate == Fate::Awaited) {
             let place = Place::missing(entry.address, self.epoch, self.clock.system_time());
             self.unstored.push(Change::Member { name: name.to_owned(), place });
         }
@@ -306,20 +304,20 @@ impl Unlisted {
 
 /// The entries.
 impl Unlisted {
-    pub(crate) fn absence(&self, name: &str) -> Option<Absence> {
-        self.table.get(name).map(|entry| entry.absence)
+    pub(crate) fn fate(&self, name: &str) -> Option<Fate> {
+        self.table.get(name).map(|entry| entry.fate)
     }
 
     /// Returns true if this node has evidence that the process with this incarnation has left.
     pub(crate) fn has_left(&self, name: &str, incarnation: Incarnation) -> bool {
-        let entry = self.table.get(name).filter(|it| it.absence == Absence::Left);
+        let entry = self.table.get(name).filter(|it| it.fate == Fate::Left);
         entry.and_then(|it| it.incarnation).is_some_and(|left| !has_restarted(left, incarnation))
     }
 
     /// Returns true if a tombstone would override this incarnation, had a full table not reaped it.
     pub(crate) fn has_just_died(&self, name: &str, incarnation: Incarnation) -> bool {
         self.table.get(name).is_some_and(|it| {
-            matches!(it.absence, Absence::Failed | Absence::Expired)
+            matches!(it.fate, Fate::Failed | Fate::Expired)
                 && it.incarnation >= Some(incarnation)
                 && it.since > self.started
                 && self.clock.now() - it.since < self.tombstone_retention
@@ -345,28 +343,28 @@ impl Unlisted {
     }
 
     pub(crate) fn has_awaited(&self) -> bool {
-        self.table.count(Absence::Awaited) > 0
+        self.table.count(Fate::Awaited) > 0
     }
 
     /// Returns whether members that were live before the restart have not been seen since.
     pub(crate) fn has_unseen(&self) -> bool {
-        self.has_awaited() || self.table.count(Absence::Missing) > 0
+        self.has_awaited() || self.table.count(Fate::Missing) > 0
     }
 
     /// Returns the last address of such a member.
     pub(crate) fn unseen_address(&self, name: &str) -> Option<SocketAddr> {
         let entry = self.table.get(name)?;
-        matches!(entry.absence, Absence::Awaited | Absence::Missing).then_some(entry.address)
+        matches!(entry.fate, Fate::Awaited | Fate::Missing).then_some(entry.address)
     }
 
     pub(crate) fn unseen_addresses(&self) -> Vec<(String, SocketAddr)> {
-        let names = [Absence::Awaited, Absence::Missing].map(|it| self.table.oldest(it));
+        let names = [Fate::Awaited, Fate::Missing].map(|it| self.table.oldest(it));
         let with_address = |name: &str| Some((name.to_owned(), self.unseen_address(name)?));
         names.into_iter().flatten().filter_map(|(_, name)| with_address(name)).collect()
     }
 
     pub(crate) fn unseen(&self) -> Missing {
-        self.summary(&[Absence::Awaited, Absence::Missing])
+        self.summary(&[Fate::Awaited, Fate::Missing])
     }
 
     /// Returns the members for which the wait goes on.
@@ -377,13 +375,13 @@ impl Unlisted {
     /// Returns the members that keep a node without contact waiting.
     fn wanted(&self) -> Missing {
         if self.has_awaited() {
-            self.summary(&[Absence::Awaited])
+            self.summary(&[Fate::Awaited])
         } else {
-            self.summary(&[Absence::Missing, Absence::Failed])
+            self.summary(&[Fate::Missing, Fate::Failed])
         }
     }
 
-    fn summary(&self, states: &[Absence]) -> Missing {
+    fn summary(&self, states: &[Fate]) -> Missing {
         let first = states.iter().flat_map(|it| self.table.oldest(*it).take(Missing::NAMED));
         let mut names = Vec::from_iter(first.map(|(_, name)| name.to_string()));
         names.sort_unstable();
@@ -394,7 +392,7 @@ impl Unlisted {
     /// Returns the last address of a member that may come back: it has neither left nor was removed.
     pub(crate) fn expected_address(&self, name: &str) -> Option<SocketAddr> {
         let entry = self.table.get(name)?;
-        entry.absence.is_expected().then_some(entry.address)
+        entry.fate.is_expected().then_some(entry.address)
     }
 
     pub(crate) fn expects_address(&self, address: &SocketAddr) -> bool {
@@ -403,12 +401,10 @@ impl Unlisted {
 
     /// Returns all members that may come back, each with the reason of its absence in words.
     pub(crate) fn reasons(&self) -> BTreeMap<String, &'static str> {
-        let reason = |(name, entry): (&str, &Entry)| match entry.absence {
-            Absence::Awaited | Absence::Missing => {
-                Some((name.to_owned(), "not seen since the restart"))
-            }
-            Absence::Failed | Absence::Expired => Some((name.to_owned(), "dead")),
-            Absence::Left | Absence::Removed => None,
+        let reason = |(name, entry): (&str, &Entry)| match entry.fate {
+            Fate::Awaited | Fate::Missing => Some((name.to_owned(), "not seen since the restart")),
+            Fate::Failed | Fate::Expired => Some((name.to_owned(), "dead")),
+            Fate::Left | Fate::Removed => None,
         };
         self.table.after("").filter_map(reason).collect()
     }
@@ -416,7 +412,7 @@ impl Unlisted {
     pub(crate) fn recently_left(&self) -> impl Iterator<Item = &str> {
         let now = self.clock.now();
         let old_ones = move |(since, _): &&(Instant, _)| now - *since >= RECENT_LEAVE;
-        self.table.oldest(Absence::Left).skip_while(old_ones).map(|(_, name)| &**name)
+        self.table.oldest(Fate::Left).skip_while(old_ones).map(|(_, name)| &**name)
     }
 
     #[cfg(feature = "model")]

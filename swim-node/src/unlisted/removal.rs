@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use swim_core::{GossipMessage, Member, MemberState, MemberUpdate};
 
-use super::Absence;
+use super::Fate;
 use crate::env::Env;
 use crate::outbox::Outbox;
 
@@ -20,7 +20,7 @@ pub(crate) fn force_leave(env: &mut Env, outbox: &mut Outbox, name: &str, prune:
         None | Some(0) => env.protocol.local_record().incarnation,
         Some(known) => known,
     };
-    if !env.unlisted.resolve(name, Absence::Removed, Duration::ZERO) {
+    if !env.unlisted.resolve(name, Fate::Removed, Duration::ZERO) {
         return false;
     }
     let mark = if prune { Member::PRUNED } else { Member::REMOVED };

@@ -12,7 +12,7 @@ use crate::stored::MAX_GONE;
 
 /// The reason why the protocol does not list a member as live.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Absence {
+pub(crate) enum Fate {
     /// It was live before this node's restart, and may only be late.
     Awaited,
     /// It was awaited in vain, and no member is known to have seen it fail.
@@ -26,7 +26,7 @@ pub(crate) enum Absence {
     Removed,
 }
 
-impl Absence {
+impl Fate {
     /// Returns the most entries in this state. Each state has its own limit, so that leaves evict no
     /// failures.
     fn limit(self) -> usize {
@@ -47,7 +47,7 @@ impl Absence {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Entry {
     pub(super) address: SocketAddr,
-    pub(super) absence: Absence,
+    pub(super) fate: Fate,
     /// When it died, left or went missing. For an awaited member, when it last became live.
     pub(super) since: Instant,
     /// The incarnation at which it died or left. A guess has none.
@@ -76,22 +76,22 @@ impl Table {
     #[inline]
     pub(super) fn overdue(
         &self,
-        absence: Absence,
+        fate: Fate,
         retention: Duration,
         now: Instant,
     ) -> Option<(Arc<str>, Duration)> {
-        let (since, name) = self.by_state[absence as usize].first()?;
+        let (since, name) = self.by_state[fate as usize].first()?;
         let age = now - *since;
         (age >= retention).then(|| (Arc::clone(name), age))
     }
 
-    pub(super) fn count(&self, absence: Absence) -> usize {
-        self.by_state[absence as usize].len()
+    pub(super) fn count(&self, fate: Fate) -> usize {
+        self.by_state[fate as usize].len()
     }
 
     /// Returns the members in a state with their times, the oldest first and then by name.
-    pub(super) fn oldest(&self, absence: Absence) -> impl Iterator<Item = &(Instant, Arc<str>)> {
-        self.by_state[absence as usize].iter()
+    pub(super) fn oldest(&self, fate: Fate) -> impl Iterator<Item = &(Instant, Arc<str>)> {
+        self.by_state[fate as usize].iter()
     }
 
     /// Returns the entries after this name, in the order of names.
@@ -109,12 +109,12 @@ impl Table {
         self.remove(name);
         let name = Arc::<str>::from(name);
         self.entries.insert(Arc::clone(&name), entry);
-        if entry.absence.is_expected() {
+        if entry.fate.is_expected() {
             *self.by_address.entry(entry.address).or_default() += 1;
         }
-        let names = &mut self.by_state[entry.absence as usize];
+        let names = &mut self.by_state[entry.fate as usize];
         names.insert((entry.since, name));
-        if names.len() <= entry.absence.limit() {
+        if names.len() <= entry.fate.limit() {
             return None;
         }
         let (_, oldest) = names.first()?.clone();
@@ -124,8 +124,8 @@ impl Table {
 
     pub(super) fn remove(&mut self, name: &str) -> Option<Entry> {
         let (name, entry) = self.entries.remove_entry(name)?;
-        self.by_state[entry.absence as usize].remove(&(entry.since, name));
-        if entry.absence.is_expected()
+        self.by_state[entry.fate as usize].remove(&(entry.since, name));
+        if entry.fate.is_expected()
             && let Some(count) = self.by_address.get_mut(&entry.address)
         {
             *count -= 1;
@@ -142,13 +142,13 @@ impl Table {
 
     #[cfg(feature = "model")]
     pub(super) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
-        for (name, absence) in [
-            ("failed members", Absence::Failed),
-            ("expired members", Absence::Expired),
-            ("left members", Absence::Left),
-            ("removed members", Absence::Removed),
+        for (name, fate) in [
+            ("failed members", Fate::Failed),
+            ("expired members", Fate::Expired),
+            ("left members", Fate::Left),
+            ("removed members", Fate::Removed),
         ] {
-            visit(name, self.count(absence), absence.limit());
+            visit(name, self.count(fate), fate.limit());
         }
     }
 }
@@ -161,11 +161,11 @@ mod tests {
     fn each_state_evicts_only_its_own_oldest() {
         let (mut table, start) = (Table::default(), Instant::now());
         let address = |number| SocketAddr::from(([127, 0, 0, 1], number));
-        let states = [Absence::Failed, Absence::Left, Absence::Awaited];
+        let states = [Fate::Failed, Fate::Left, Fate::Awaited];
         for number in 0..6_000 {
             let since = start + Duration::from_secs(number.into());
-            let absence = states[usize::from(number / 2_000)];
-            let entry = Entry { address: address(number), absence, since, incarnation: None };
+            let fate = states[usize::from(number / 2_000)];
+            let entry = Entry { address: address(number), fate, since, incarnation: None };
             table.insert(&format!("n{number}"), entry);
         }
         assert_eq!(states.map(|it| table.count(it)), [1_024, 1_024, 2_000]);

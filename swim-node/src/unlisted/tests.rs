@@ -46,22 +46,22 @@ fn with_mark(epoch: u32, age: Option<Duration>) -> Unlisted {
     unlisted
 }
 
-fn absence_after(unlisted: &mut Unlisted, time: Duration) -> Option<Absence> {
+fn fate_after(unlisted: &mut Unlisted, time: Duration) -> Option<Fate> {
     unlisted.clock.advance(time);
     unlisted.expire(unlisted.clock.now());
-    unlisted.absence("lost")
+    unlisted.fate("lost")
 }
 
 #[test]
 fn mark_of_an_earlier_run_means_nothing() {
-    assert_eq!(with_mark(6, None).absence("lost"), Some(Absence::Awaited));
+    assert_eq!(with_mark(6, None).fate("lost"), Some(Fate::Awaited));
 }
 
 #[test]
 fn mark_without_a_time_begins_its_retention() {
     let mut unlisted = with_mark(7, None);
-    assert_eq!(absence_after(&mut unlisted, 23 * HOUR), Some(Absence::Missing));
-    assert_eq!(absence_after(&mut unlisted, HOUR), Some(Absence::Expired));
+    assert_eq!(fate_after(&mut unlisted, 23 * HOUR), Some(Fate::Missing));
+    assert_eq!(fate_after(&mut unlisted, HOUR), Some(Fate::Expired));
 }
 
 #[test]
@@ -71,8 +71,8 @@ fn missing_member_expires_across_restarts() {
     let time = unlisted.clock.system_time() - 22 * HOUR;
     let place = Place::missing(([127, 0, 0, 1], 1).into(), 8, time);
     assert_eq!(unlisted.unstored, [Change::Member { name: "lost".to_owned(), place }]);
-    assert_eq!(absence_after(&mut unlisted, HOUR), Some(Absence::Missing));
-    assert_eq!(absence_after(&mut unlisted, HOUR), Some(Absence::Expired));
+    assert_eq!(fate_after(&mut unlisted, HOUR), Some(Fate::Missing));
+    assert_eq!(fate_after(&mut unlisted, HOUR), Some(Fate::Expired));
     assert!(unlisted.failed.is_empty() && !unlisted.has_unseen());
     assert!(unlisted.reasons().contains_key("lost"), "it guards a change of keys");
 }

@@ -159,12 +159,12 @@ impl Acceptance {
     /// node that was cut off with a group notices its absence only in this way.
     pub(crate) fn handle_return(&mut self, alive: usize, all: usize, now: Instant) {
         if 3 * alive < 2 * all {
-            self.handle_absence(now);
+            self.recount_probes(now);
         }
     }
 
     /// Notes the end of a time in which members may have given this node's place or name away.
-    pub(crate) fn handle_absence(&mut self, now: Instant) {
+    pub(crate) fn recount_probes(&mut self, now: Instant) {
         // Frequent short absences must not put the check off without end.
         let is_counting = matches!(self.phase, Phase::Returned) && now < self.end_of_count();
         if is_counting || self.cause().is_some() {

@@ -134,7 +134,7 @@ impl World {
 fn probed_node_asks_nothing_and_needs_no_timer() {
     for others in [0, 1, 2, 3, 7, 8, 100] {
         let mut world = World::new(others);
-        world.node.handle_absence(world.now);
+        world.node.recount_probes(world.now);
         world.run(600);
         assert_eq!((world.questions, world.node.next_timeout()), (Vec::new(), None), "{others}");
     }
@@ -180,7 +180,7 @@ fn frequent_absences_do_not_put_the_check_off() {
     let mut world = World::new(2);
     world.reject(1..3, TableFull);
     for _ in 0..4 {
-        world.node.handle_absence(world.now);
+        world.node.recount_probes(world.now);
         world.run(3);
     }
     assert!(world.node.is_outside());

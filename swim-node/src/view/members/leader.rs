@@ -15,7 +15,7 @@ const WAIT_PER_GAP: u32 = 10;
 
 /// The present isolation of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::view) struct Silence {
+pub(in crate::view) struct OwnIsolation {
     /// When the node has noticed it.
     pub(in crate::view) noticed: Instant,
     pub(in crate::view) tolerated_pause: Duration,
@@ -54,7 +54,7 @@ impl Members {
 
     /// An isolated node may declare nobody dead, so the others would stay its leaders for good.
     fn is_last_survivor(&self, stable_for: Duration) -> bool {
-        self.silence.zip(self.lease.as_ref()).is_some_and(|(silence, lease)| {
+        self.own_isolation.zip(self.lease.as_ref()).is_some_and(|(silence, lease)| {
             let lasted = lease.now().saturating_duration_since(silence.noticed);
             lasted >= silence.tolerated_pause.saturating_add(stable_for)
         })
@@ -63,7 +63,7 @@ impl Members {
     /// Returns true during a short isolation in which this node has declared an earlier member dead.
     /// The fault may be its own, and that member may still lead.
     pub(super) fn doubts_own_verdict(&self, stable_for: Duration) -> bool {
-        let Some(Silence { noticed, .. }) = self.silence else { return false };
+        let Some(OwnIsolation { noticed, .. }) = self.own_isolation else { return false };
         let mut earlier = self.views().iter().take_while(|it| it.name < self.local);
         !self.is_last_survivor(stable_for)
             && earlier.any(|it| it.state == MemberState::Dead && it.changed_at() >= Some(noticed))

@@ -21,7 +21,7 @@ use crate::view::lease::Lease;
 use crate::view::member_info::MemberInfo;
 use crate::view::member_view::MemberView;
 use failed::FailedList;
-pub(super) use leader::Silence;
+pub(super) use leader::OwnIsolation;
 use records::Records;
 use views::MemberViews;
 
@@ -74,7 +74,7 @@ pub struct Members {
     last_turnover: Option<Instant>,
     /// Whether this node receives nothing from other members.
     is_isolated: bool,
-    silence: Option<Silence>,
+    own_isolation: Option<OwnIsolation>,
     /// Rises when a member's standby begins or ends, which causes no event.
     standby_changes: u64,
     /// `None` instead of an empty map.
@@ -106,7 +106,7 @@ impl Members {
             counts: [0; STATES.len()],
             last_turnover: None,
             is_isolated: false,
-            silence: None,
+            own_isolation: None,
             standby_changes: 0,
             impairments: None,
             has_stopped: false,
@@ -286,8 +286,8 @@ impl Members {
         self.standby_changes
     }
 
-    pub(super) fn set_silence(&mut self, silence: Option<Silence>) {
-        self.silence = silence;
+    pub(super) fn set_own_isolation(&mut self, own_isolation: Option<OwnIsolation>) {
+        self.own_isolation = own_isolation;
     }
 
     pub(super) fn set_isolated(&mut self, is_isolated: bool) {
