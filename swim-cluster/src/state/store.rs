@@ -42,8 +42,9 @@ pub(crate) struct Store {
     length: u64,
     /// Size after the last compaction in bytes.
     compact: u64,
-    /// Whether the file may end in a partial record. If so, the next write compacts it.
-    broken: bool,
+    /// Whether the file may lack records of `state`, or end in a partial one. The next write then
+    /// replaces it.
+    needs_rewrite: bool,
     state: State,
     pub(super) lock: Arc<DirectoryLock>,
 }
@@ -105,7 +106,7 @@ impl Store {
             file,
             length,
             compact: length,
-            broken: false,
+            needs_rewrite: false,
             state,
             lock: Arc::new(lock),
         })
@@ -142,15 +143,15 @@ impl Store {
     /// The directory cannot be created, or another node uses it by now.
     pub(super) fn restore(&mut self, data_dir: &DataDir) -> io::Result<()> {
         // Stays true after an error.
-        let was_broken = std::mem::replace(&mut self.broken, true);
+        let needed_rewrite = std::mem::replace(&mut self.needs_rewrite, true);
         let losses = data_dir.losses();
         data_dir.check()?;
         // After a failed write, the file differs through no change of others.
-        if !was_broken {
-            self.broken = !is_at_path(&self.file, &self.directory.join(FILE))?
+        if !needed_rewrite {
+            self.needs_rewrite = !is_at_path(&self.file, &self.directory.join(FILE))?
                 || self.file.metadata()?.len() != self.length;
             // A backup has probably replaced the other files too.
-            if self.broken && !losses.borrow().has_changed() {
+            if self.needs_rewrite && !losses.borrow().has_changed() {
                 data_dir.note_loss(&self.lock);
             }
         }
@@ -162,10 +163,17 @@ impl Store {
         &self.state
     }
 
-    /// Applies records in memory only. The next [`write`](Self::write) stores them.
-    pub(super) fn hold(&mut self, records: Vec<Record>) {
-        self.broken |= !records.is_empty();
-        records.into_iter().for_each(|record| self.state.apply(record));
+    /// Applies records while the file cannot be written. The next [`write`](Self::write) stores
+    /// them.
+    pub(super) fn apply_in_memory(&mut self, records: Vec<Record>) {
+        if records.is_empty() {
+            return;
+        }
+        for record in records {
+            self.state.apply(record);
+        }
+        // The file lacks these records, so appending later ones to it is not enough.
+        self.needs_rewrite = true;
     }
 
     /// Applies records and appends them to the file. The file is compacted if it has grown too long
@@ -180,25 +188,25 @@ impl Store {
         records.iter().for_each(|record| record.append(&mut bytes));
         records.into_iter().for_each(|record| self.state.apply(record));
         let length = self.length + bytes.len() as u64;
-        if !self.broken && length <= 2 * self.compact + SLACK {
-            self.broken = true;
+        if !self.needs_rewrite && length <= 2 * self.compact + SLACK {
+            self.needs_rewrite = true;
             self.file.write_all(&bytes)?;
             self.length = length;
         } else {
-            self.broken = true;
+            self.needs_rewrite = true;
             if !self.lock.is_locked()? {
                 // Another node may use the directory by now. The next attempt locks it first.
                 return Err(lost());
             }
             self.rewrite()?;
         }
-        self.broken = false;
+        self.needs_rewrite = false;
         Ok(())
     }
 
     /// Returns whether some records are only in memory.
-    pub(super) fn is_broken(&self) -> bool {
-        self.broken
+    pub(super) fn needs_rewrite(&self) -> bool {
+        self.needs_rewrite
     }
 
     /// Syncs the file to disk, usually within milliseconds.
@@ -207,7 +215,7 @@ impl Store {
     /// Returns the error of the system.
     pub(super) fn sync(&mut self) -> io::Result<()> {
         // After an error, it is unknown which data is on disk.
-        self.file.sync_data().inspect_err(|_| self.broken = true)
+        self.file.sync_data().inspect_err(|_| self.needs_rewrite = true)
     }
 }
 

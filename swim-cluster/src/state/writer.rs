@@ -348,7 +348,7 @@ impl WriterThread {
             match restored {
                 Ok(()) => self.write(records, is_awaited),
                 Err(_) => {
-                    self.store.hold(records);
+                    self.store.apply_in_memory(records);
                     // A sync of the deleted file would succeed.
                     self.sync_at = None;
                     self.handle_result(restored);
@@ -384,10 +384,10 @@ impl WriterThread {
     /// a caller waits for the result.
     fn write(&mut self, records: Vec<Record>, is_awaited: bool) {
         if self.is_paused() && !is_awaited {
-            self.store.hold(records);
+            self.store.apply_in_memory(records);
             return;
         }
-        if records.is_empty() && !self.store.is_broken() {
+        if records.is_empty() && !self.store.needs_rewrite() {
             return;
         }
         let written = self.disk.access(|| self.store.write(records));
