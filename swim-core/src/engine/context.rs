@@ -115,8 +115,10 @@ impl<P: Profile> Context<P> {
         if self.table.neighbours.is_none() || member == self.table.me {
             return;
         }
-        let (is_live, others) = (self.table.is_live(member), self.table.others());
-        if let Some(neighbours) = self.table.neighbours.as_mut().filter(|_| is_live) {
+        let others = self.table.others();
+        if self.table.is_live(member)
+            && let Some(neighbours) = &mut self.table.neighbours
+        {
             neighbours.add(member, others, &mut self.rng);
         }
     }

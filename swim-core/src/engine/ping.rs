@@ -50,17 +50,18 @@ impl<P: Profile> Engine<P> {
     /// Adds waiting gossip to a ping. If the member is not Alive here, the first update is its own
     /// record, so that it can refute it (Lifeguard, section 4.3). Returns true if it sent updates.
     fn gossip_with_ping<O: Output<P>>(&mut self, member: MemberIdx, out: &mut O) -> bool {
-        // A period sends at most `fanout` messages.
-        let beside = self.cx.config.fanout.saturating_sub(1);
-        if beside == 0 {
+        // A period sends at most `fanout` messages, and the ping is one of them.
+        let messages_left = self.cx.config.fanout.saturating_sub(1);
+        if messages_left == 0 {
             return false;
         }
         self.user_events.clear_batch();
         if !self.has_gossip() && self.cx.table.state(member) == Some(MemberState::Alive) {
             return false;
         }
-        let events = usize::from(self.user_events.has_waiting());
-        let evidence = beside > 1 + events;
+        // Updates take one message, and user events another. Evidence needs a further one.
+        let event_messages = usize::from(self.user_events.has_waiting());
+        let evidence = messages_left > 1 + event_messages;
         let mut accusation = self.gossiper(out).accusation_of(member);
         if let Some(rumor) = &mut accusation
             && !evidence
@@ -71,7 +72,7 @@ impl<P: Profile> Engine<P> {
         let to = Dest::Member(member);
         let room = self.room_beside(wire_size::PROBE, evidence);
         let filled = self.gossiper(out).piggyback(accusation, room, to);
-        if beside > 1 || filled.updates == 0 {
+        if messages_left > 1 || filled.updates == 0 {
             self.gossip_events(to, filled.bytes_left, out);
         }
         filled.updates > 0

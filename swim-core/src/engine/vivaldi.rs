@@ -108,10 +108,11 @@ impl Coordinates {
         if let Some(received) = received {
             self.keep(member, received, cx.table.profiles.len());
         }
-        let Some(there) = self.of(member).filter(|_| round_trip <= Coordinate::MAX) else {
-            return;
-        };
-        self.sample(round_trip, there);
+        if round_trip <= Coordinate::MAX
+            && let Some(there) = self.of(member)
+        {
+            self.sample(round_trip, there);
+        }
     }
 
     fn own(&self) -> Coordinate {
@@ -147,7 +148,8 @@ impl Coordinates {
         let mut away: [f64; 3] = std::array::from_fn(|i| self.position[i] - f64::from(place[i]));
         let mut apart = length(away);
         let heights = self.height + f64::from(there.height_micros());
-        let force = self.tamed(round_trip - apart - heights);
+        // The force is the measured round trip minus the estimated one.
+        let force = self.limit_force(round_trip - apart - heights);
         let [own, theirs] = [self.error, there.error()].map(|error| error.max(LEAST_ERROR));
         let weight = CORRECTION * own / (own + theirs);
         self.error += weight * ((force.abs() / round_trip).min(1.0) - self.error);
@@ -168,7 +170,7 @@ impl Coordinates {
     }
 
     /// Limits a force to [`OUTLIER`] times the usual one, which is the median.
-    fn tamed(&mut self, force: f64) -> f64 {
+    fn limit_force(&mut self, force: f64) -> f64 {
         if self.spread == 0.0 {
             self.spread = force.abs().max(LEAST_SPREAD);
         }
@@ -343,7 +345,7 @@ mod tests {
         let (settled, _) = settled();
         let usual = settled.spread;
         for (force, felt) in [(3.0, 3.0), (-3.0, -3.0), (5.0, 4.0), (-100.0, -4.0)] {
-            let felt_here = copy(&settled).tamed(force * usual) / usual;
+            let felt_here = copy(&settled).limit_force(force * usual) / usual;
             assert!((felt_here - felt).abs() < 1e-9, "{force}: {felt_here}");
         }
     }

@@ -66,8 +66,9 @@ impl<P: Profile> Engine<P> {
     /// Sends a view hash after a ping that carried no updates, if the broadcast queue is empty.
     /// After a ping with updates, the hash would exceed the `fanout` messages of a period.
     pub(crate) fn check_view<O: Output<P>>(&mut self, member: MemberIdx, out: &mut O) {
-        let due = self.anti_entropy.checks > 0 && self.dissemination.queue.len() == 0;
-        if due && self.cx.config.mechanisms.checks && self.cx.config.fanout > 1 {
+        let is_due = self.anti_entropy.checks > 0 && self.dissemination.queue.len() == 0;
+        let is_enabled = self.cx.config.mechanisms.checks && self.cx.config.fanout > 1;
+        if is_due && is_enabled {
             self.anti_entropy.checks -= 1;
             self.cx.send_view_hash(Dest::Member(member), out);
         }
@@ -96,7 +97,9 @@ impl<P: Profile> Engine<P> {
     /// Asks a peer for the records of all its live members that are not confirmed here. The
     /// comparison beside it brings the peer's tombstones.
     pub(crate) fn request_unconfirmed<O: Output<P>>(&mut self, peer: MemberIdx, out: &mut O) {
-        let confirmed = self.live_in(1, &[0]).filter(|&it| !self.cx.table.is_unconfirmed(it));
+        // A digest of one bucket covers the whole view. The peer sends each member that is not in
+        // the digest.
+        let confirmed = self.all_live().filter(|&it| !self.cx.table.is_unconfirmed(it));
         let versions: Vec<u32> = confirmed.map(|member| self.short_version(member)).collect();
         let digest = DigestRef::Versions { of: 1, buckets: &[0], versions: &versions };
         let to = Dest::Member(peer);
@@ -221,19 +224,23 @@ impl<P: Profile> Engine<P> {
                 continue;
             }
             let outcome = self.merger(out).apply(now, &origin, update);
-            // The other side has missed the end of a suspicion. An end at a lower incarnation is
-            // outdated there, and the two sides would answer each other without end.
-            let is_decided = rumor.state == MemberState::Suspect
-                && !self.cx.table.is_live(rumor.member)
+            let is_gone = !self.cx.table.is_live(rumor.member);
+            // The other side still suspects a member that has died or left here. It needs that
+            // record only at an equal incarnation. It would find a lower one outdated, and the two
+            // sides would answer each other without end.
+            let missed_end = rumor.state == MemberState::Suspect
+                && is_gone
                 && self.incarnation_of(rumor.member) == Some(rumor.incarnation);
-            // Two returning nodes would answer each other's questions with questions.
-            let has_answer =
+            // An unconfirmed member is sent as a question, which two returning nodes would exchange
+            // without end.
+            let has_newer_record =
                 outcome == MergeOutcome::Outdated && !self.cx.table.is_unconfirmed(rumor.member);
-            if !has_answer && !is_decided {
+            if !has_newer_record && !missed_end {
                 continue;
             }
             answer.push(self.full_rumor(rumor.member));
-            if !is_decided && !self.cx.table.is_live(rumor.member) && self.cx.take_correction() {
+            // The member may be alive, as the other side reports. It can then refute this record.
+            if is_gone && !missed_end && self.cx.take_correction() {
                 self.gossiper(out).send_record(rumor.member, Dest::Member(rumor.member));
             }
         }
@@ -265,7 +272,9 @@ impl<P: Profile> Engine<P> {
         let is_current =
             self.incarnation_of(member).is_some_and(|known| known <= rumor.incarnation);
         let is_verdict = rumor.state == MemberState::Dead && is_current;
-        if self.cx.checks_verdicts() && self.state(member) == Some(MemberState::Suspect) {
+        let is_monitored =
+            self.cx.checks_verdicts() && self.state(member) == Some(MemberState::Suspect);
+        if is_monitored {
             // Its monitors ping it already.
             if is_verdict {
                 self.suspector(out).record_other_verdict(now, member);
@@ -285,11 +294,15 @@ impl<P: Profile> Engine<P> {
         }
         let mut wanted = wanted.to_vec();
         wanted.sort_unstable();
-        for member in self.live_in(1, &[0]) {
+        for member in self.all_live() {
             if wanted.binary_search(&self.short_version(member)).is_ok() {
                 answer.push(self.full_rumor(member));
             }
         }
+    }
+
+    fn all_live(&self) -> impl Iterator<Item = MemberIdx> {
+        self.live_in(1, &[0])
     }
 
     /// Live members in the listed `buckets` of a digest with `of` buckets. O(n), but called only if

@@ -54,7 +54,7 @@ impl<P: Profile> Engine<P> {
             }
         }
         if is_answer {
-            self.push_back(source, up_to_date, out);
+            self.send_missing_members(source, up_to_date, out);
             self.sync_soon(now, out);
             if let Some(seeds) = self.stop_join() {
                 self.remember_seeds(now, &seeds, out);
@@ -64,13 +64,14 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Sends back the live members that a view lacked.
-    fn push_back<O: Output<P>>(
+    fn send_missing_members<O: Output<P>>(
         &mut self,
         source: &Source<P::Address>,
         mut up_to_date: Vec<MemberIdx>,
         out: &mut O,
     ) {
         up_to_date.sort_unstable();
+        // Both lists are sorted by index, so one pass compares them.
         let mut up_to_date = up_to_date.into_iter().peekable();
         let mut missing: Vec<Rumor> = Vec::new();
         for (member, record) in self.view() {
@@ -84,7 +85,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// The members of a full view. It gives each one an address, and so cannot carry a question.
+    /// The members of a full view. Unconfirmed members are left out: they must be sent without an
+    /// address, and a full view has one for each member.
     fn view(&self) -> impl Iterator<Item = (MemberIdx, &Record)> {
         self.cx.table.known().filter(|(member, _)| !self.cx.table.is_unconfirmed(*member))
     }

@@ -153,7 +153,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         let member = rumor.member;
         // Members must receive these updates whatever others gossip.
         let is_essential = member == self.cx.table.me
-            || rumor.state == MemberState::Suspect && self.cx.checks_verdicts();
+            || (rumor.state == MemberState::Suspect && self.cx.checks_verdicts());
         if !self.cx.config.mechanisms.feedback || is_essential {
             return;
         }
@@ -189,6 +189,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     /// members.
     pub(crate) fn gossip_accusers(&mut self, now: Time, member: MemberIdx) {
         let limit = self.limit_of(member, self.cx.retransmit_weight());
+        // The update is queued as if only a few of its transmissions were left.
         let mut sent = (limit / SENT).saturating_sub(ACCUSER_UPDATES);
         if let Some((priority, _)) = self.queued_update(member) {
             sent = sent.min(priority.sent() / SENT);
@@ -209,10 +210,9 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         }
         let gossiped_suspicion = self.cx.table.state(member) == Some(MemberState::Suspect)
             && !self.suspicions.is_local(member);
-        match gossiped_suspicion && !has_own_timers && self.cx.config.mechanisms.verify {
-            true => SENT * (limit / SENT).div_ceil(2),
-            false => limit,
-        }
+        let needs_only_half =
+            gossiped_suspicion && !has_own_timers && self.cx.config.mechanisms.verify;
+        if needs_only_half { SENT * (limit / SENT).div_ceil(2) } else { limit }
     }
 
     /// The update of `member` in the queue, if there is one.

@@ -53,7 +53,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     pub(crate) fn count_new_member(&mut self) -> Spread {
         let (config, n) = (&self.cx.config, self.cx.table.n());
         let burst = &mut self.dissemination.burst;
-        if burst.gossiped < MIN_QUOTA.max(n / MEMBERS_PER_QUOTA) || !can_compare_in_rounds(config) {
+        let quota = MIN_QUOTA.max(n / MEMBERS_PER_QUOTA);
+        if burst.gossiped < quota || !can_compare_in_rounds(config) {
             burst.gossiped += 1;
             return Spread::ByGossip;
         }

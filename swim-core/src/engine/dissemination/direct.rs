@@ -17,14 +17,16 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     /// Sends as many of the gossiped suspicions as fit into `room`, from a random one on.
     pub(crate) fn repeat_suspicions(&mut self, target: MemberIdx, mut room: Room) {
         let suspects = self.suspicions.suspects.keys();
-        let (first, count) = (self.cx.rng.below(suspects.len()), suspects.len());
+        let count = suspects.len();
+        let first = self.cx.rng.below(count);
         self.dissemination.rumors.clear();
         for &member in suspects.cycle().skip(first).take(count) {
             let rumor = Rumor { age: None, ..self.rumor(member, 0) };
-            if member != target
-                && rumor.state == MemberState::Suspect
-                && !self.put(&rumor, &mut room)
-            {
+            if member == target || rumor.state != MemberState::Suspect {
+                continue;
+            }
+            let fits = self.put(&rumor, &mut room);
+            if !fits {
                 break;
             }
         }

@@ -70,7 +70,10 @@ impl<P: Profile> Engine<P> {
         // After a healed partition or a mass join, one datagram for each target would take too many
         // rounds.
         let datagrams = (self.dissemination.queue.len() / LONG_QUEUE).clamp(1, MOST_DATAGRAMS);
-        let (mut bytes_left, mut repeats, mut last_by_datagram) = (0, 0, false);
+        let mut bytes_left = 0;
+        // If the whole queue fits into one datagram, so many further targets get the same updates.
+        let mut repeats = 0;
+        let mut last_by_datagram = false;
         for &target in targets.iter() {
             let by_datagram = !self.detection.stream_fallback.only_streams_reach(&self.cx, target);
             if datagrams > 1 {
@@ -88,7 +91,9 @@ impl<P: Profile> Engine<P> {
                 }
                 let is_one_message =
                     self.dissemination.rumors.len() <= self.cx.config.max_piggyback;
-                if is_repeated && is_one_message && by_datagram && last_by_datagram {
+                let can_reuse_bytes =
+                    is_repeated && is_one_message && by_datagram && last_by_datagram;
+                if can_reuse_bytes {
                     self.cx.stats.messages_sent += 1;
                     let gossip = Message::Gossip(&self.dissemination.rumors[..]);
                     out.send_again(&self.cx.table.profiles, Dest::Member(target), gossip);
@@ -134,7 +139,8 @@ impl<P: Profile> Engine<P> {
         }
         let (priority, update) = queue.heap.at(0)?;
         let is_suspect = self.detection.suspicions.get(update.member).is_some();
-        (is_suspect || !priority.is_calm()).then_some(update.member)
+        let is_refutation = !priority.is_calm();
+        (is_suspect || is_refutation).then_some(update.member)
     }
 
     /// Arms the next gossip round if there is something to send.

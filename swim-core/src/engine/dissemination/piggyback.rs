@@ -172,10 +172,11 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
                 continue;
             }
             let rumor = self.rumor(entry.member, self.current_age(&entry));
-            let is_first = first.is_some_and(|first| first.member == entry.member);
-            if !is_first && self.put(&rumor, &mut room) {
+            let is_in_buffer = first.is_some_and(|first| first.member == entry.member);
+            if !is_in_buffer && self.put(&rumor, &mut room) {
                 priority = priority.after(SENT);
-            } else if is_first || self.fits_alone(&rumor) {
+            } else if is_in_buffer || self.fits_alone(&rumor) {
+                // The update waits for another datagram.
                 misfits += 1;
             } else {
                 self.cx.stats.broadcasts_dropped += 1;
@@ -203,6 +204,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
             return None;
         }
         let heap = &self.dissemination.queue.heap;
+        // The places of the heap, sorted by priority.
         let mut order: [u8; SHORT_QUEUE] = std::array::from_fn(|place| place as u8);
         order[..updates].sort_unstable_by_key(|&place| heap.key_at(place.into()));
         let mut repeats = if updates == 0 { 0 } else { u32::MAX };
@@ -264,6 +266,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         let rumors = &self.dissemination.rumors;
         let mut len = self.rumor_len(rumor);
         if rumors.len().is_multiple_of(self.cx.config.max_piggyback) {
+            // This update starts a further message, which needs a header.
             len += wire_size::GOSSIP;
         }
         let reserved = if rumors.is_empty() { 0 } else { room.reserved };

@@ -105,7 +105,10 @@ impl Round {
             0 => false,
             1 => unconfirmed == 0,
             MAX_ROUNDS.. => true,
-            _ => unconfirmed == 0 || unconfirmed == self.unconfirmed && !has_untried,
+            _ => {
+                let is_stuck = unconfirmed == self.unconfirmed && !has_untried;
+                unconfirmed == 0 || is_stuck
+            }
         }
     }
 }
@@ -130,8 +133,9 @@ impl Absence {
 
     /// Returns true if a recent period has had no ack, or this node has stood still for as long.
     pub(super) fn lacks_acks(&self, now: Time, config: &Config) -> bool {
-        self.phase != Phase::Present
-            || self.deadline <= now + (longest_gap(config) - config.probe_interval * 2)
+        // Steady acks keep the deadline within two probe intervals of the longest gap.
+        let usual_time_left = longest_gap(config) - config.probe_interval * 2;
+        self.phase != Phase::Present || self.deadline <= now + usual_time_left
     }
 }
 
@@ -200,10 +204,12 @@ impl<P: Profile> Engine<P> {
         if std::mem::take(&mut absence.has_ack) {
             absence.deadline += credit;
         }
-        absence.deadline = absence.deadline.min(now + longest_gap(&self.cx.config).max(credit));
+        let latest_deadline = now + longest_gap(&self.cx.config).max(credit);
+        absence.deadline = absence.deadline.min(latest_deadline);
         if let Phase::CatchingUp(round) = &mut absence.phase {
             round.is_due = true;
-            // The period's own target may be gone, and only acks restore this node's health.
+            // The next round needs an ack, and so does this node's health. The period's own target
+            // may be gone, so the member that has answered last is probed too.
             let member = round.member;
             let lacks_members = self.cx.table.unconfirmed.after_return().next().is_some();
             if lacks_members && self.cx.table.is_live(member) {
@@ -223,7 +229,8 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let absence = &mut self.membership.absence;
-        // In the check of a crash, a relay acks for any packet of the member, which may have waited.
+        // The acks in the check of a crash do not count. A relay sends them for any packet of the
+        // member, which may have waited in a socket.
         let Seq::Probe(seq) = Seq::read(Seq::inquired(seq).unwrap_or(seq)) else { return };
         let is_fresh = absence.last_stale_seq < seq && seq <= self.detection.probes.last_seq;
         if !is_fresh || !self.cx.table.is_live(member) {
@@ -274,24 +281,28 @@ impl<P: Profile> Engine<P> {
         member: MemberIdx,
         out: &mut O,
     ) {
-        let Phase::CatchingUp(last @ Round { is_due: true, .. }) = self.membership.absence.phase
-        else {
+        let Phase::CatchingUp(last) = self.membership.absence.phase else { return };
+        if !last.is_due {
             return;
-        };
+        }
         let mut members = Vec::from_iter(self.cx.table.unconfirmed.after_return());
         let is_untried = |it: MemberIdx| self.state(it) == Some(MemberState::Alive);
         if last.is_final(members.len(), members.iter().copied().any(is_untried)) {
             self.membership.absence.phase = Phase::Present;
             return;
         }
-        let (number, unconfirmed) = (last.number + 1, members.len());
+        let number = last.number + 1;
+        let unconfirmed = members.len();
         self.membership.absence.phase =
             Phase::CatchingUp(Round { number, member, unconfirmed, is_due: false });
         let is_direct = self.cx.table.lives_at(member, source.address);
-        if let Some(peer) = if is_direct { Some(member) } else { self.bridge(now) } {
+        // After an ack through a relay, only that relay is known to be reachable.
+        let peer = if is_direct { Some(member) } else { self.bridge(now) };
+        if let Some(peer) = peer {
             self.request_unconfirmed(peer, out);
         }
-        // The first answer usually confirms all that run. Nobody else looks for the rest.
+        // The first round usually confirms all members that run. Nobody else checks the rest, so
+        // later rounds probe them.
         while number > 1 && !members.is_empty() && self.cx.budget.take_reported_probe() {
             let member = members.swap_remove(self.cx.rng.below(members.len()));
             self.probe(now, member, out);
@@ -329,8 +340,9 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let Some(record) = self.cx.table.get(member).copied() else { return };
-        let is_silent = record.state() == MemberState::Dead
-            || record.state() == MemberState::Suspect && self.cx.table.is_unconfirmed(member);
+        let is_unconfirmed_suspect =
+            record.state() == MemberState::Suspect && self.cx.table.is_unconfirmed(member);
+        let is_silent = record.state() == MemberState::Dead || is_unconfirmed_suspect;
         if is_silent && record.incarnation <= incarnation {
             let cause = Cause { by: None, reason };
             self.suspector(out).mark_gone(

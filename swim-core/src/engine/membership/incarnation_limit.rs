@@ -86,8 +86,9 @@ impl IncarnationLimit {
         if at < self.accused {
             return Some(at);
         }
-        let repeated = self.not_overridden.replace(at) == Some(at) && self.boot > 0;
-        if !repeated {
+        let is_repeated = self.not_overridden == Some(at);
+        self.not_overridden = Some(at);
+        if !is_repeated || self.boot == 0 {
             return Some(own);
         }
         (at < self.alive).then_some(at)
@@ -119,7 +120,8 @@ impl IncarnationLimit {
     /// Returns true if other members may have rejected this node's incarnation until recently. Then
     /// it must be gossiped again.
     pub(crate) fn was_recently_above(&self, own: Incarnation) -> bool {
-        self.boot > 0 && self.alive < LAST << 32 && own >= self.alive - (SKEW << 32)
+        let limit_rises = self.boot > 0 && self.alive < LAST << 32;
+        limit_rises && own >= self.alive - (SKEW << 32)
     }
 
     /// Limit of event times. Events at this time or later are rejected.
@@ -131,12 +133,17 @@ impl IncarnationLimit {
     /// next event of this node must be accepted by members whose clocks are behind.
     pub(crate) fn notice_clock(&self, clock: u64) -> u64 {
         match self.boot {
-            0 => (self.notice() / 2).max(clock.saturating_add(STEP)).min(self.notice() - 1),
+            0 => {
+                let always_allowed = self.notice() / 2;
+                let one_step_further = clock.saturating_add(STEP);
+                always_allowed.max(one_step_further).min(self.notice() - 1)
+            }
             _ => self.accused >> EVENT_SHIFT,
         }
     }
 
     fn raise(&mut self, uptime: u64) {
+        // Both are in seconds: the limit of boot epochs, and the room below it for refutations.
         let (latest, room) = match self.boot {
             0 => (LAST, 1),
             boot => (boot.max(EARLIEST).saturating_add(uptime).saturating_add(AHEAD), DAY),

@@ -138,7 +138,8 @@ impl<P: Profile> Engine<P> {
                 self.cx.send_view_hash(Dest::Address(seed), out);
             }
         }
-        let intervals = (1 << (attempts - 1).min(16)).min(MAX_DELAY);
+        let doublings = (attempts - 1).min(16);
+        let intervals = (1 << doublings).min(MAX_DELAY);
         // Nodes that were rejected at the same time must not return at the same time.
         let jitter = if attempts > 1 { self.cx.rng.unit() / 2.0 } else { 0.0 };
         let delay = (self.cx.config.probe_interval * intervals).mul_f64(1.0 + jitter);
@@ -163,10 +164,12 @@ impl<P: Profile> Engine<P> {
         let Some(mut pending) = self.membership.join.pending.take() else { return };
         self.cx.deadlines.disarm(Timer::Join);
         let is_alive = |&seed: &_| self.has_member_at(seed, |state| state == MemberState::Alive);
-        if self.membership.join.is_overdue(pending.attempts)
+        // The answer may be lost. The join has still worked if a seed is a member here, and members
+        // probe this node.
+        let has_joined = self.membership.join.is_overdue(pending.attempts)
             && pending.is_probed
-            && pending.seeds.iter().any(is_alive)
-        {
+            && pending.seeds.iter().any(is_alive);
+        if has_joined {
             self.sync_soon(now, out);
             self.remember_seeds(now, &pending.seeds, out);
             return;
@@ -206,7 +209,8 @@ impl<P: Profile> Engine<P> {
         let join = &self.membership.join;
         let is_recent = now < join.last_attempt + self.cx.config.probe_interval * CONFIRM_INTERVALS;
         // A seed can send from another address than the one that was asked.
-        !join.by_stream && (join.pending.is_some() || is_recent && join.is_asked(seed))
+        let may_have_asked = join.pending.is_some() || (is_recent && join.is_asked(seed));
+        may_have_asked && !join.by_stream
     }
 
     /// Attempts of the join that is under way; `None` when there is none.

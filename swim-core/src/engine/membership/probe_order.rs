@@ -65,6 +65,8 @@ impl ProbeOrder {
         if hole >= self.order.len() {
             return;
         }
+        // The list has three parts: probed, promoted and the rest. The member is swapped across
+        // each border to the end, so that all others stay in their parts.
         if hole < self.cursor {
             self.cursor -= 1;
             self.swap(hole, self.cursor, moved);
@@ -96,6 +98,7 @@ impl ProbeOrder {
         } else {
             if self.drawn == 0 {
                 self.drawn = if left < LONG { 1 } else { AT_ONCE };
+                // The next steps of a Fisher-Yates shuffle.
                 for i in 0..self.drawn {
                     self.swap(self.cursor + i, self.cursor + i + rng.below(left - i), moved);
                 }

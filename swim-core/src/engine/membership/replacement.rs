@@ -37,13 +37,16 @@ impl<P: Profile> Engine<P> {
         let live = self.cx.table.n();
         // Members that have left or were removed are not behind a split.
         own_name.former_size = own_name.former_size.clamp(live, live + reconnect.len());
-        // A group that is cut off together still has acks and probes.
+        // A group that is cut off together still has acks and probes. So the loss of more than a
+        // third of the members counts as being out of touch too.
         let may_be_split = 3 * self.cx.table.alive() < 2 * own_name.former_size;
         let was_probed = std::mem::take(&mut own_name.is_probed);
         if may_be_split || absence.lacks_acks(now, &self.cx.config) {
             own_name.missing_periods = PROBED_PERIODS;
         } else if own_name.missing_periods > 0 {
-            own_name.missing_periods -= u8::from(was_probed && !*is_excluded);
+            if was_probed && !*is_excluded {
+                own_name.missing_periods -= 1;
+            }
         } else {
             own_name.former_size = live;
         }
@@ -62,15 +65,17 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         origin: &UpdateOrigin<P::Address>,
         update: &Update<P>,
     ) -> bool {
-        let (me, own) = (self.cx.table.me, self.cx.table.own_incarnation());
+        let me = self.cx.table.me;
+        let own = self.cx.table.own_incarnation();
         let Rumor { state, incarnation, .. } = update.rumor;
         let address = update.profile.as_ref().map(|it| it.address(me));
-        // With a clock that is behind, the replacement is `RESTART` above an earlier value of `own`.
+        // A replacement whose clock is behind has refuted an old record of this node by `RESTART`.
+        // This node may have raised its incarnation since, so half of that is enough.
         let is_later = boot_epoch(own) > 0 && incarnation.saturating_sub(own) >= RESTART / 2;
         if !state.is_live() || !is_later || address == Some(self.cx.table.address(me)) {
             return false;
         }
-        // This can be the first packet after a standstill.
+        // After a standstill, this packet can come before the period that notices the missing acks.
         let is_replacement = self.membership.own_name.missing_periods > 0
             || self.membership.absence.lacks_acks(now, &self.cx.config);
         if is_replacement && let Some(address) = address {

@@ -44,6 +44,7 @@ impl Sample {
             return;
         }
         let start = rng.below(n);
+        // Random picks come first. They are skipped if the sample needs all members anyway.
         let steps = if n > k { 8 * k } else { 0 };
         for _ in 0..steps {
             if self.len() == k {
@@ -54,7 +55,7 @@ impl Sample {
                 self.push(candidate);
             }
         }
-        // Neighbours in the probe order are random.
+        // A scan fills the rest. `live` is shuffled, so consecutive members are random too.
         for step in 0..n.min(SCAN) {
             if self.len() >= k {
                 return;

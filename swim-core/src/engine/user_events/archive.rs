@@ -91,9 +91,8 @@ impl<B: Body> Archive<B> {
 
     /// Returns true if an unknown event may have been forgotten, so that it is not delivered.
     pub(crate) fn is_past(&self, stamp: Stamp, clock: u64) -> bool {
-        stamp.ltime <= self.floor
-            || (self.roof > clock && stamp.ltime >= self.roof)
-            || self.cleared.contains(&stamp)
+        let is_above_roof = self.roof > clock && stamp.ltime >= self.roof;
+        stamp.ltime <= self.floor || is_above_roof || self.cleared.contains(&stamp)
     }
 
     /// Returns true if events that follow this one need not wait for it.
@@ -121,6 +120,7 @@ impl<B: Body> Archive<B> {
         clock: u64,
         is_needed: impl Fn(Time, &ArchivedEvent<B>) -> bool,
     ) -> Option<(Stamp, bool)> {
+        // The oldest body stays while members need it, but not beyond the limits of a burst.
         let is_over = self.arrivals.len() >= MAX_BURST_BODIES
             || self.bytes + OVERHEAD + len > MAX_BURST_BYTES;
         if let Some((arrived, oldest)) = self.next_to_drop(len).next()
@@ -131,8 +131,11 @@ impl<B: Body> Archive<B> {
         if self.entries.len() < MAX_IDS {
             return None;
         }
-        let late = self.entries.keys().next_back().filter(|stamp| stamp.ltime > clock);
-        late.or_else(|| self.entries.keys().next()).map(|&stamp| (stamp, true))
+        // The highest ID goes first if it is above the clock, because it may be forged.
+        let highest = *self.entries.keys().next_back()?;
+        let lowest = *self.entries.keys().next()?;
+        let removed = if highest.ltime > clock { highest } else { lowest };
+        Some((removed, true))
     }
 
     /// Returns the events whose bodies must be dropped before one with `len` bytes is added, with
@@ -141,15 +144,15 @@ impl<B: Body> Archive<B> {
         &self,
         len: usize,
     ) -> impl Iterator<Item = (Time, &ArchivedEvent<B>)> {
-        let mut count = (self.arrivals.len() + 1).saturating_sub(MAX_BODIES);
-        let mut bytes = (self.bytes + OVERHEAD + len).saturating_sub(MAX_BYTES);
+        let mut excess_count = (self.arrivals.len() + 1).saturating_sub(MAX_BODIES);
+        let mut excess_bytes = (self.bytes + OVERHEAD + len).saturating_sub(MAX_BYTES);
         let oldest = self.arrivals.iter().filter_map(|&(at, stamp)| Some((at, self.get(stamp)?)));
         oldest.take_while(move |(_, entry)| {
-            let more = count > 0 || bytes > 0;
-            count = count.saturating_sub(1);
+            let must_drop = excess_count > 0 || excess_bytes > 0;
+            excess_count = excess_count.saturating_sub(1);
             let freed = entry.notice.as_ref().map_or(0, Notice::body_len);
-            bytes = bytes.saturating_sub(OVERHEAD + freed);
-            more
+            excess_bytes = excess_bytes.saturating_sub(OVERHEAD + freed);
+            must_drop
         })
     }
 
@@ -179,6 +182,8 @@ impl<B: Body> Archive<B> {
     pub(crate) fn begin(&mut self, clock: u64) {
         self.begin = self.begin.max(clock);
         if self.is_empty() {
+            // The floor may be the clock from before a restart, which can be ahead of the cluster.
+            // Events below it must still be delivered, so it only limits what is fetched.
             self.begin = self.begin.max(self.floor);
             self.floor = self.floor.min(clock);
         }

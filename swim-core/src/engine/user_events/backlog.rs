@@ -79,7 +79,9 @@ impl<B: Body> Backlog<B> {
     fn open_window(&mut self, next_window: Time) {
         let sends_most = !self.events.is_empty() && self.received < self.sent;
         self.grown_window = if sends_most { (2 * self.sent).min(MAX_BYTES) } else { 0 };
-        (self.sent, self.received, self.next_window) = (0, 0, next_window);
+        self.sent = 0;
+        self.received = 0;
+        self.next_window = next_window;
     }
 
     #[cfg(feature = "model")]

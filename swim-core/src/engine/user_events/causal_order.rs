@@ -116,16 +116,21 @@ impl<B: Body> UserEvents<B> {
         delivered
     }
 
+    /// Marks one event as delivered, and returns it. Returns `None` if its body was dropped.
     fn mark_delivered(&mut self, stamp: Stamp) -> Option<Notice<B>> {
         let entry = self.archive.get_mut(stamp)?;
         entry.missing = 0;
         let notice = entry.notice.clone()?;
         self.order.advance_frontier(stamp, &notice.after);
-        if let History::Begins { clock, .. } = self.history {
-            // A skipped predecessor from before the join must not follow its successor.
-            for before in notice.after.iter().filter(|before| before.ltime <= clock) {
-                if self.archive.get(*before).is_none() {
-                    self.archive.close(before.ltime);
+        // Just after a join, an event does not wait for predecessors from before the join. They may
+        // still arrive, and would then be delivered after their successor. So the archive stops
+        // accepting unknown events up to their time.
+        if let History::Begins { clock: joined_at, .. } = self.history {
+            for &predecessor in notice.after.iter() {
+                let was_skipped =
+                    predecessor.ltime <= joined_at && self.archive.get(predecessor).is_none();
+                if was_skipped {
+                    self.archive.close(predecessor.ltime);
                 }
             }
         }

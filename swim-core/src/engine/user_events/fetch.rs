@@ -223,7 +223,9 @@ impl<P: Profile> Engine<P> {
     /// request goes to a random member, in case the first member does not answer.
     fn member_to_ask(&mut self, stamp: Stamp) -> Option<MemberIdx> {
         let event = self.user_events.missing.by_stamp.get(&stamp)?;
-        if event.requests % 2 == 1 && (event.had_left || self.cx.table.is_live(event.from)) {
+        let is_its_turn = event.requests % 2 == 1;
+        let may_answer = event.had_left || self.cx.table.is_live(event.from);
+        if is_its_turn && may_answer {
             return Some(event.from);
         }
         self.cx.sample(1, |_| true).first().copied()

@@ -226,21 +226,27 @@ impl<B: Body> UserEvents<B> {
 }
 
 impl<P: Profile> Engine<P> {
-    /// Returns the retransmit limit of events. Below ten members, that of updates often misses one
-    /// while others fail, and the repair is too late for a query. So the limit is doubled while few
-    /// events wait. Among many, the next event reveals the gap.
-    ///
-    /// Most members drop the events of an excluded node. It cannot know which ones do not, so it
-    /// sends to all. The limit covers two passes of the walk, because some rounds have other targets.
+    /// Returns the retransmit limit of events. It is at least that of updates.
     fn event_retransmit_weight(&self) -> u32 {
-        let (weight, others) = (self.cx.retransmit_weight(), self.cx.table.others());
+        let mut weight = self.cx.retransmit_weight();
+        // Among many events, the next one reveals a gap.
         if self.user_events.queue.len() > FEW {
             return weight;
         }
+        // Below ten members, the limit of updates often misses one member while others fail. The
+        // repair would be too late for a query.
+        let others = self.cx.table.others();
         let can_miss = others > self.cx.config.fanout && self.cx.table.n() < 10;
-        let weight = if can_miss { 2 * weight } else { weight };
-        let to_all = (2 * SENT).saturating_mul(others as u32).min(MOST_SENT);
-        if self.membership.is_excluded { weight.max(to_all) } else { weight }
+        if can_miss {
+            weight *= 2;
+        }
+        // Most members drop the events of an excluded node. It cannot know which ones do not, so it
+        // sends to all. That takes two passes of the walk, because some rounds have other targets.
+        if self.membership.is_excluded {
+            let to_all = (2 * SENT).saturating_mul(others as u32).min(MOST_SENT);
+            weight = weight.max(to_all);
+        }
+        weight
     }
 
     /// Gossips an event that was just archived, unless this is a single-node cluster.

@@ -33,8 +33,8 @@ impl<B: Body> UserEvents<B> {
     /// first time is exclusive, the last inclusive.
     fn window(&self, settled: Time) -> Option<(u64, u64)> {
         let upto = self.archive.settled_upto(settled).min(self.clock);
-        let oldest = self.archive.between(0, upto).rev().nth(WINDOW);
-        let above = oldest.map_or(0, |stamp| stamp.ltime).max(self.archive.whole_above());
+        let first_omitted = self.archive.between(0, upto).rev().nth(WINDOW);
+        let above = first_omitted.map_or(0, |stamp| stamp.ltime).max(self.archive.whole_above());
         (above < upto).then_some((above, upto))
     }
 
@@ -150,7 +150,8 @@ impl<P: Profile> Engine<P> {
         target: MemberIdx,
         out: &mut O,
     ) {
-        let (interval, refuted) = (self.cx.config.probe_interval, self.membership.last_refutation);
+        let interval = self.cx.config.probe_interval;
+        let refuted = self.membership.last_refutation;
         if self.detection.contacts.needs_relay(now, self.probe_interval())
             && let Some(bridge) = self.bridge(now)
         {
@@ -167,7 +168,10 @@ impl<P: Profile> Engine<P> {
         &self,
         source: &Source<P::Address>,
     ) -> Option<(MemberIdx, Incarnation)> {
-        let member = source.member.filter(|_| self.user_events.clock > 0)?;
+        if self.user_events.clock == 0 {
+            return None;
+        }
+        let member = source.member?;
         let record = self.cx.table.get(member)?;
         let is_accused = matches!(record.state(), MemberState::Suspect | MemberState::Dead)
             || self.detection.suspicions.is_confirmed_alive(member, record.incarnation);
@@ -215,9 +219,11 @@ impl<P: Profile> Engine<P> {
             return;
         }
         let since = Time(now.0.saturating_sub(micros(OFFERED * self.cx.config.probe_interval)));
-        let oldest = events.archive.between(0, u64::MAX).rev().nth(2 * WINDOW);
-        let above = events.archive.last_before(since).max(events.archive.whole_above());
-        let above = oldest.map_or(above, |stamp| stamp.ltime.max(above));
+        // The offer covers the recent events that still have their bodies, up to a maximum number.
+        let mut above = events.archive.last_before(since).max(events.archive.whole_above());
+        if let Some(first_omitted) = events.archive.between(0, u64::MAX).rev().nth(2 * WINDOW) {
+            above = above.max(first_omitted.ltime);
+        }
         let stamps: Vec<Stamp> = events.archive.between(above, u64::MAX).collect();
         // A node that receives datagrams needs no events of this member.
         if stamps.is_empty() && !self.detection.stream_fallback.only_streams_pass(&self.cx.config) {
@@ -298,8 +304,9 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let archive = &self.user_events.archive;
-        let oldest = archive.between(above, upto).rev().nth(2 * WINDOW);
-        let above = oldest.map_or(above, |stamp| stamp.ltime);
+        // A range with too many events is cut to the latest ones.
+        let first_omitted = archive.between(above, upto).rev().nth(2 * WINDOW);
+        let above = first_omitted.map_or(above, |stamp| stamp.ltime);
         let stamps: Vec<Stamp> = archive.between(above, upto).collect();
         self.cx.stats.notice_syncs_differing += 1;
         let held = NoticeMessage::Held { above, upto, stamps: &stamps };

@@ -48,7 +48,8 @@ impl<P: Profile> Engine<P> {
     pub(super) fn need(&self, now: Time) -> Need {
         // The events of a single-node cluster are needed by no other member.
         let has_others = self.cx.table.others() > 0;
-        let gossip_interval = self.cx.config.gossip_interval * u32::from(has_others);
+        let gossip_interval =
+            if has_others { self.cx.config.gossip_interval } else { Duration::ZERO };
         Need { now, gossip_interval, max_gossiped_len: self.max_gossiped_len() }
     }
 
@@ -77,6 +78,7 @@ impl<P: Profile> Engine<P> {
             return Ok(());
         }
         let events = &self.user_events;
+        // This node may be ahead of the rate of long events by its share of a burst.
         let burst = (BURST / (others + 1)).max(MIN_BURST) * self.cx.config.gossip_interval;
         let ahead = events.paced_until.since(now);
         // A node that is within its rate may send an event of any length.

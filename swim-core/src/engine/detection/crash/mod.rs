@@ -117,8 +117,9 @@ impl Crashes {
         if self.has_unnamed_sender(member) {
             return false;
         }
-        let has_firewall = self.firewalled.contains(&member);
-        self.has_connected && !has_firewall || self.has_sign(now, member)
+        // A firewall refuses too, whether it is this node's or the member's.
+        let rules_out_firewall = self.has_connected && !self.firewalled.contains(&member);
+        rules_out_firewall || self.has_sign(now, member)
     }
 
     /// Returns false if the caller may be one that reports no results of streams.
@@ -172,8 +173,11 @@ impl Crashes {
     #[inline]
     pub(super) fn record_answer(&mut self, probe: &Probe) {
         let Some(evidence) = self.evidence.get(&probe.member) else { return };
-        let is_newer = evidence.sign.is_none_or(|at| at <= probe.pings.first());
-        if !self.record_packet(probe.member) && is_newer {
+        let started_after_sign = evidence.sign.is_none_or(|at| at <= probe.pings.first());
+        let is_disproved = self.record_packet(probe.member);
+        // No refusal has come yet. The answer to a ping from after the sign still shows that the
+        // member runs.
+        if !is_disproved && started_after_sign {
             self.evidence.remove(&probe.member);
         }
     }
@@ -198,8 +202,10 @@ impl Crashes {
         let failed = &mut self.evidence.entry(probe.member).or_default().failed_probes;
         *failed = failed.saturating_add(1);
         let relays = probe.relays();
-        let suffices = *failed >= PROBES_IN_DOUBT || relays.silent().next().is_none();
-        suffices && probe.stream.is_refused && (relays.has_refusal || relays.members().is_empty())
+        let all_relays_answered = relays.silent().next().is_none();
+        let has_waited_enough = all_relays_answered || *failed >= PROBES_IN_DOUBT;
+        let relays_agree = relays.has_refusal || relays.members().is_empty();
+        has_waited_enough && probe.stream.is_refused && relays_agree
     }
 
     /// Returns true if a further probe may confirm a sign.
@@ -253,9 +259,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         // Without a sign, an early probe shows a firewall, or starts the tolerated pause sooner.
         let is_alive = self.cx.table.state(member) == Some(MemberState::Alive);
-        (crashes.has_sign(now, member) || crashes.can_refuse(now, member) && is_alive)
-            && !self.detection.probes.is_open(member)
-            && self.cx.budget.take_check()
+        let wants_early_probe = is_alive && crashes.can_refuse(now, member);
+        let needs_probe = crashes.has_sign(now, member) || wants_early_probe;
+        needs_probe && !self.detection.probes.is_open(member) && self.cx.budget.take_check()
     }
 
     /// Takes the next step of a member's open probe after the result of a stream.
@@ -279,9 +285,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 if !probe.stream.is_refused && self.detection.crashes.can_refuse(now, member) =>
             {
                 probe.stream.is_refused = true;
-                if self.suspector().confirm_report(now, member) {
-                    // Others have asked relays already.
-                } else if self.detection.crashes.has_sign(now, member) {
+                // If another member has reported the crash, it has asked relays already.
+                let is_reported = self.suspector().confirm_report(now, member);
+                if !is_reported && self.detection.crashes.has_sign(now, member) {
                     self.probe_indirectly(now, place, room);
                 }
             }

@@ -40,7 +40,8 @@ impl<P: Profile> Engine<P> {
         };
         let probe = &self.detection.probes[place];
         let sign = self.detection.crashes.sign(now, probe.member);
-        sign.is_none_or(|at| at <= probe.pings.first()).then_some(probe.member)
+        let started_after_sign = sign.is_none_or(|at| at <= probe.pings.first());
+        started_after_sign.then_some(probe.member)
     }
 
     /// Handles another name in a fresh answer from the address of a member.

@@ -51,9 +51,10 @@ impl<P: Profile> Engine<P> {
         let is_silent = messages == self.detection.receive_clock.messages()
             && silent_periods >= MIN_SILENT_PERIODS
             && silence > self.suspicion_timeout().max(interval * QUIET_INTERVALS);
-        is_silent
-            && self.membership.leave.is_none()
-            && (self.cx.table.others() > 0
-                || last_death >= last_message && self.membership.reconnect.has_failed_members())
+        // An isolated node soon marks all others dead, and is still isolated then.
+        let others_died_meanwhile =
+            last_death >= last_message && self.membership.reconnect.has_failed_members();
+        let expects_messages = self.cx.table.others() > 0 || others_died_meanwhile;
+        is_silent && expects_messages && self.membership.leave.is_none()
     }
 }

@@ -37,26 +37,36 @@ impl OwnOutage {
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Handles the return of a suspect. If many were silent with it, its silence was an own outage.
     pub(crate) fn handle_return(&mut self, now: Time, member: MemberIdx) {
-        let (listened, config) = (self.listening_time(now), &self.cx.config);
+        let listened = self.listening_time(now);
+        let config = &self.cx.config;
         let suspects = &self.detection.suspicions.suspects;
-        // A group that returns gossips its suspicions, which are refuted at once.
+        // A group that returns gossips its suspicions, which are refuted at once. Such short
+        // suspicions show no silence.
         let is_silent = |it: &&Suspicion| now.since(it.started) > config.probe_timeout;
         let Some(returned) = suspects.get(&member).filter(is_silent) else { return };
         let lasted = now.since(returned.started);
-        let share = self.cx.table.others() / SILENT_SHARE;
-        let found = lasted.div_duration_f64(config.probe_interval * SEARCH_INTERVALS);
+
+        // After a short outage, this node has found only a part of the silent members. So the
+        // threshold grows with the time, up to the full share.
+        let full_share = self.cx.table.others() / SILENT_SHARE;
+        let search_progress = lasted.div_duration_f64(config.probe_interval * SEARCH_INTERVALS);
+        let found_share = ((full_share as f64 * search_progress).ceil() as usize).min(full_share);
         // One more, for the member whose pause is in question.
-        let bearable = 1 + ((share as f64 * found).ceil() as usize).min(share);
+        let threshold = found_share + 1;
+
+        // Members that return within one probe interval belong to the same outage.
         let mut outage = self.detection.own_outage;
-        if listened >= outage.end + config.probe_interval {
-            if suspects.len() <= bearable {
+        let is_new_outage = listened >= outage.end + config.probe_interval;
+        if is_new_outage {
+            if suspects.len() <= threshold {
                 return;
             }
             let silent = suspects.values().filter(is_silent).count();
             outage = OwnOutage { start: listened, end: listened, silent };
         }
-        if outage.silent > bearable {
-            outage.start = outage.start.min(listened.before(lasted + config.probe_timeout));
+        if outage.silent > threshold {
+            let silent_since = listened.before(lasted + config.probe_timeout);
+            outage.start = outage.start.min(silent_since);
             self.detection.own_outage = outage;
         }
     }

@@ -44,6 +44,7 @@ impl Contacts {
     /// Records a message that a member has sent itself.
     #[inline]
     pub(crate) fn record_sender(&mut self, member: MemberIdx) {
+        // The member moves to the front. A new one displaces the last.
         let replaced = self.senders.iter().position(|it| *it == Some(member));
         self.senders.copy_within(..replaced.unwrap_or(SENDERS - 1), 1);
         self.senders[0] = Some(member);

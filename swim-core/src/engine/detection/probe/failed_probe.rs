@@ -35,22 +35,23 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if self.suspector().apply_report(now, &probe) {
             return false;
         }
-        if !self.has_asked(&probe) {
+        if !self.has_tried_needed_path(&probe) {
             return false;
         }
         self.suspector().handle_probe_failure(now, &probe, &accusers);
-        is_new
+        let may_be_mass_failure = is_new
             && probe.has_reached_others()
             && self.cx.detects_isolation()
-            && self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval)
-            && self.cx.budget.take_search()
+            && self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval);
+        may_be_mass_failure && self.cx.budget.take_search()
     }
 
-    /// Returns false if a probe has found no stream, and datagrams may not reach its member.
-    pub(super) fn has_asked(&self, probe: &Probe) -> bool {
+    /// Returns true if the pings of a probe could reach its member. They could not if the member
+    /// needs a stream, and this process has failed to open one.
+    pub(super) fn has_tried_needed_path(&self, probe: &Probe) -> bool {
         let needs_stream =
             self.only_streams_reach(probe.member) || self.cx.table.is_degraded(probe.member);
-        !(probe.stream.is_missing && needs_stream)
+        !needs_stream || !probe.stream.is_missing
     }
 
     /// Returns true if only streams pass, and some member has answered during a probe. Nobody relays
@@ -103,14 +104,14 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         // Relays ping by datagram, so they confirm nothing about a member that only streams reach.
         if self.cx.probes_twice() && !self.only_streams_reach(probe.member) {
             let relays = probe.relays();
-            relays.among(relays.tried).for_each(|relay| _ = accusers.insert(relay, 0));
+            for relay in relays.among(relays.tried) {
+                accusers.insert(relay, 0);
+            }
         }
         accusers
     }
 
-    /// Counts a failed probe for or against this node. The first failure of a member, which
-    /// `is_new`, can count against it. So can the last one, whose nacks may wait behind other
-    /// packets.
+    /// Updates local health after a failed probe. `is_new` is true for a member's first failure.
     fn update_local_health(&mut self, probe: &Probe, is_new: bool) {
         let mechanisms = self.cx.config.mechanisms;
         if !mechanisms.local_health {
@@ -118,12 +119,16 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let is_last =
             self.detection.suspicions.is_expired(probe.member) && self.cx.detects_isolation();
+        // Other packets have arrived during the last probe, so its nacks may wait behind them.
+        let may_be_overloaded = is_last && !self.has_received_nothing(probe);
         if self.is_connected(probe) && self.cx.detects_isolation() && mechanisms.absolve {
             // The silent relays are dead or cut off, because others answer in time.
             self.detection.local_health.improve();
-        } else if is_new || is_last && !self.has_received_nothing(probe) {
+        } else if is_new || may_be_overloaded {
             let silent_relays = if mechanisms.nack { probe.relays().silent().count() } else { 0 };
-            self.detection.local_health.worsen(silent_relays as u8 + u8::from(!mechanisms.absolve));
+            // Without `absolve`, the failure itself counts too, as in Lifeguard.
+            let for_failure = u8::from(!mechanisms.absolve);
+            self.detection.local_health.worsen(silent_relays as u8 + for_failure);
         }
     }
 }

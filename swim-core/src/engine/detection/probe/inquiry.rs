@@ -31,6 +31,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if relays.is_empty() {
             return false;
         }
+        // A share of several packets has one ping by stream. The others are datagrams.
         let share = self.share_of_packets(now, member);
         let wants_stream = share > 1;
         let pings = (share - usize::from(wants_stream)).min(PINGS);
@@ -68,22 +69,25 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Picks Alive monitors of a suspect, and the relays that have lately reached other members.
     fn pick_monitors(&mut self, now: Time, suspect: MemberIdx) -> Sample {
-        let (contacts, interval) = (&self.detection.contacts, self.cx.config.probe_interval);
+        let contacts = &self.detection.contacts;
+        let interval = self.cx.config.probe_interval;
         let wanted = if contacts.suggests_mass_failure(now, interval) { MAX_RELAYS } else { ASKED };
         let (table, rng) = (&self.cx.table, &mut self.cx.rng);
-        let shuffled = [table.nearest(), table.ring.members()].map(|members| {
+        // The neighbours come first, then all members. Each list starts at a random place.
+        let candidates = [table.nearest(), table.ring.members()].map(|members| {
             let (before, after) = members.split_at(rng.below(members.len() + 1));
             after.iter().chain(before).copied()
         });
         let is_alive =
             |member| member != table.me && table.state(member) == Some(MemberState::Alive);
         let mut relays = Sample::new();
-        contacts
-            .useful_relays(now, interval)
-            .filter(|&it| is_alive(it))
-            .for_each(|it| relays.push(it));
+        for relay in contacts.useful_relays(now, interval) {
+            if is_alive(relay) {
+                relays.push(relay);
+            }
+        }
         let wanted = (relays.len() + wanted).min(MAX_RELAYS);
-        for member in shuffled.into_iter().flatten() {
+        for member in candidates.into_iter().flatten() {
             if relays.len() == wanted {
                 break;
             }
@@ -113,11 +117,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         number: u64,
         target: MemberIdx,
     ) -> bool {
-        let (me, back) = (self.cx.table.me, Dest::Address(source.address));
-        if self.is_own_duty(now, target) && !self.detection.recent_pings.has_ping(now, target) {
+        let me = self.cx.table.me;
+        let back = Dest::Address(source.address);
+        if self.must_monitor(now, target) && !self.detection.recent_pings.has_ping(now, target) {
             return false;
         }
         let has_failed = self.has_fresh_failure(now, target);
+        // The mark of an inquiry makes the nack a report of a failed ping.
         let seq = if has_failed { Seq::inquiry(number) } else { number };
         self.cx.transmit(back, Message::Nack { seq, relay: Some(me) }, self.out);
         true
@@ -126,13 +132,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Ends an inquiry without an ack.
     pub(super) fn inquiry_failed(&mut self, now: Time, probe: &Probe) {
         let relays = probe.relays();
-        // Relays that have reaped the member never report a failure.
+        let has_report = relays.tried != 0;
+        let has_stream_answer = relays.reached != 0 || self.has_answer_by_stream(probe);
+        // Relays that have reaped the member never report a failure. So in a repeated inquiry, any
+        // answer is enough.
         let is_retry =
             self.detection.suspicions.get(probe.member).is_some_and(|it| it.retries() > 0);
-        let is_conclusive = (relays.tried | relays.reached) != 0
-            || self.has_answer_by_stream(probe)
-            || is_retry && probe.has_reached_others();
-        if is_conclusive && self.has_asked(probe) {
+        let is_answered_retry = is_retry && probe.has_reached_others();
+        let is_conclusive = has_report || has_stream_answer || is_answered_retry;
+        if is_conclusive && self.has_tried_needed_path(probe) {
             self.suspector().decide(now, probe.member);
         }
     }

@@ -101,7 +101,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.cx.transmit(Dest::Member(member), Message::Ping { seq }, self.out);
         if let ProbePhase::Direct = probe.phase {
             self.cx.deadlines.cancel(probe.timer);
-            // One in the past would keep other timers from firing in the same call.
+            // The phase may be over already. A deadline in the past would keep other timers from
+            // firing in the same call.
             let ends = probe.ends.max(now + LEAST_DELAY);
             probe.timer = self.cx.deadlines.arm(Timer::Probe(member), ends);
             return;
@@ -160,19 +161,24 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             }
         };
         let is_direct = matches!(self.detection.probes[place].phase, ProbePhase::Direct);
-        if is_direct && !self.is_confirmed_without_relays(now, member) {
+        if is_direct && self.needs_relays(now, member) {
             self.probe_indirectly(now, place, room);
             return false;
         }
         self.probe_failed(now, place)
     }
 
-    /// Returns true if others have reported the death of a member, and its host refuses this node
-    /// too. Relays add nothing then, unless some have recently reached more than this node.
-    fn is_confirmed_without_relays(&self, now: Time, member: MemberIdx) -> bool {
+    /// Returns true if a member that has not answered directly must be pinged through relays.
+    fn needs_relays(&self, now: Time, member: MemberIdx) -> bool {
+        let is_confirmed_crash = self.detection.suspicions.has_confirmed_report(member);
+        if !is_confirmed_crash {
+            return true;
+        }
+        // Another member has reported the crash, and the host has refused this node too. The
+        // reporter has asked relays already. They are asked again only if some of them have
+        // recently reached members that this node did not.
         let interval = self.cx.config.probe_interval;
-        self.detection.suspicions.has_confirmed_report(member)
-            && self.detection.contacts.useful_relays(now, interval).next().is_none()
+        self.detection.contacts.useful_relays(now, interval).next().is_some()
     }
 
     /// Asks relays to ping a member that did not answer, and pings it by stream. A refused
@@ -192,9 +198,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if by_stream {
             self.ping_by_stream(member, stream_seq, room);
         }
-        let is_hopeless = relays.is_empty() && !by_stream;
+        let can_get_answer = !relays.is_empty() || by_stream;
         let mut next_ping = None;
-        if !is_hopeless {
+        if can_get_answer {
             let timeout = self.indirect_wait(member);
             let probe = &mut self.detection.probes[place];
             probe.ends = now + timeout;
@@ -205,10 +211,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 next_ping = Some(NextPing { timer, delay });
             }
         }
-        let (probe, relays) = (&mut self.detection.probes[place], AskedRelays::new(now, &relays));
+        let relays = AskedRelays::new(now, &relays);
+        let probe = &mut self.detection.probes[place];
         probe.stream.is_requested |= by_stream;
         probe.phase = ProbePhase::Indirect { relays, next_ping, repetitions: 0 };
-        if is_hopeless {
+        if !can_get_answer {
             let _ = self.probe_failed(now, place);
         }
     }
@@ -224,13 +231,12 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     }
 
     /// Picks Alive members as relays. Up to half of them, rounded up, come from the recent
-    /// contacts, and the others are random. Degraded ones are the last random choice. More are
-    /// asked while many relays are silent, and if the probe `shows_crash`, because no later probe
-    /// corrects it.
+    /// contacts, and the others are random. Degraded ones are the last random choice.
     fn pick_relays(&mut self, now: Time, target: MemberIdx, shows_crash: bool) -> Sample {
         let checks_verdicts = self.cx.checks_verdicts();
         let Context { table, rng, config, .. } = self.cx;
-        let (wanted, live) = (config.indirect_probes, table.ring.members());
+        let wanted = config.indirect_probes;
+        let live = table.ring.members();
         let is_alive = |relay| {
             // A successor would connect to itself, which confirms nothing.
             let is_successor = || shows_crash && table.address(relay) == table.address(target);
@@ -245,8 +251,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 relays.push(relay);
             }
         }
-        let lacks_relays = self.detection.contacts.lacks_relays(now, config.probe_interval);
-        let needs_more = wanted > 0 && (shows_crash || checks_verdicts && lacks_relays);
+        // More relays are asked while many are silent. The same goes for a crash, because no later
+        // probe corrects that verdict.
+        let lacks_relays =
+            checks_verdicts && self.detection.contacts.lacks_relays(now, config.probe_interval);
+        let needs_more = wanted > 0 && (shows_crash || lacks_relays);
         let wanted = if needs_more { MAX_RELAYS } else { wanted };
         // The neighbours may be among the failed members.
         let near = if needs_more { live } else { table.nearest() };
@@ -304,10 +313,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         coordinate: Option<Coordinate>,
     ) {
         let Some(member) = member else { return };
-        let (Seq::Probe(seq) | Seq::TryStream(seq)) = Seq::read(Seq::inquired(seq).unwrap_or(seq))
-        else {
-            return;
-        };
+        // A relay repeats the number of the request, which may have the mark of an inquiry.
+        let unmarked = Seq::inquired(seq).unwrap_or(seq);
+        let (Seq::Probe(seq) | Seq::TryStream(seq)) = Seq::read(unmarked) else { return };
         let place = self.detection.probes.by_seq(seq);
         let is_recent = self.detection.probes.is_recent(seq);
         if is_recent || place.is_some() {
@@ -315,6 +323,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.detection.recent_pings.record_answer(member);
         }
         let Some(place) = place else {
+            // The ack is late, or it answers a ping that this node has sent as a relay.
             self.note_late_answer(source, member, seq);
             if is_recent {
                 self.handle_late_ack(now, source, member, seq);
@@ -338,7 +347,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let directly = !matches!(probe.phase, ProbePhase::Indirect { .. }) && !by_stream;
         self.detection.path_health.record_answer(now, directly);
-        if seq != probe.seq || !directly && !self.cx.table.lives_at(member, source.address) {
+        let answers_later_ping = seq != probe.seq;
+        let is_relayed = !directly && !self.cx.table.lives_at(member, source.address);
+        if answers_later_ping || is_relayed {
             self.detection.path_health.record_lost_ping();
         }
         if let Some(sent) = probe.pings.start_of_round_trip(seq - probe.seq) {
@@ -351,7 +362,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// the next period comes at the healthy pace. The worst score would otherwise last for 44 s.
     fn recover_health(&mut self, now: Time, probe: &Probe) {
         self.detection.local_health.improve();
-        let (config, started) = (&self.cx.config, probe.pings.first());
+        let config = &self.cx.config;
+        let started = probe.pings.first();
         let learned = self.cx.table.rtt(probe.member).timeout(config.probe_timeout);
         let is_timely = now.since(started) <= learned.unwrap_or(config.probe_timeout);
         let next = started + self.detection.auto_tune.scaled(config.probe_interval);
@@ -375,10 +387,12 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return;
         }
         self.cx.stats.round_trips += 1;
-        let (rtt, round_trip) = (self.cx.table.rtt(member), now.since(sent));
+        let rtt = self.cx.table.rtt(member);
+        let round_trip = now.since(sent);
         // A delayed packet must not move the coordinates.
         let usual = rtt.usual().map_or(round_trip, |usual| round_trip.min(usual));
-        if self.detection.probes.late_acks.record(now, member, sent, *rtt) {
+        let measures_link = self.detection.probes.late_acks.record(now, member, sent, *rtt);
+        if measures_link {
             rtt.sample(round_trip);
             self.detection.probes.typical.sample(round_trip);
         }
@@ -408,6 +422,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Some(bit) = relays.bit_of(relay) else { return };
         relays.nacked |= bit;
         let had_time = now.since(relays.asked_at) >= time_to_try;
+        // In an inquiry, a relay answers at once. It marks the nack if its own ping has failed.
         let has_tried = if is_inquiry { inquired.is_some() } else { had_time };
         if has_tried && self.cx.table.lives_at(relay, source.address) {
             relays.tried |= bit;

@@ -50,7 +50,11 @@ impl Probes {
 
     /// Takes a sequence number that no open probe or relay of this node uses.
     pub(crate) fn next_seq(&mut self) -> u64 {
-        self.last_seq += 1 + u64::from(is_stream_seq(self.last_seq + 1));
+        self.last_seq += 1;
+        // An ack with such a number would count as an answer by stream.
+        if is_stream_seq(self.last_seq) {
+            self.last_seq += 1;
+        }
         self.last_seq
     }
 

@@ -105,8 +105,9 @@ impl Probe {
 
     /// Returns true if a ping of this probe was sent under `seq`.
     pub(super) fn has_sent(&self, seq: u64) -> bool {
-        seq - self.seq < self.pings.count as u64
-            || seq == self.stream_seq() && self.stream.is_requested
+        let by_datagram = seq - self.seq < self.pings.count as u64;
+        let by_stream = seq == self.stream_seq() && self.stream.is_requested;
+        by_datagram || by_stream
     }
 
     pub(super) fn can_ping_again(&self) -> bool {
@@ -156,7 +157,8 @@ impl Probe {
     /// stream.
     pub(super) fn is_complete_inquiry(&self) -> bool {
         let ProbePhase::Inquiry { relays, .. } = &self.phase else { return false };
-        !self.stream.is_requested && relays.among(!relays.tried).next().is_none()
+        let all_have_tried = relays.among(!relays.tried).next().is_none();
+        all_have_tried && !self.stream.is_requested
     }
 
     /// Returns true if a relay has answered, or the member's host has refused a connection.

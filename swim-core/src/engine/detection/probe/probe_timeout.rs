@@ -89,11 +89,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let timeout = self.ping_timeout(member);
         if self.is_routine(member) {
+            // The pings go out as late as possible, so that the last one has just its timeout left.
             let gap = timeout / 2;
-            return (
-                wait.saturating_sub(timeout + gap * (PINGS_BESIDE_RELAYS - 1)).max(timeout),
-                gap,
-            );
+            let time_for_pings = gap * (PINGS_BESIDE_RELAYS - 1) + timeout;
+            let first = wait.saturating_sub(time_for_pings).max(timeout);
+            return (first, gap);
         }
         (timeout, spread.max(timeout))
     }

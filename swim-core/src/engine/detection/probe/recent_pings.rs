@@ -59,7 +59,8 @@ impl RecentPings {
         now: Time,
         member: MemberIdx,
     ) -> Duration {
-        now.since(self.get(now, member).and_then(|pings| pings.first_unanswered).unwrap_or(now))
+        let first_unanswered = self.get(now, member).and_then(|pings| pings.first_unanswered);
+        first_unanswered.map_or(Duration::ZERO, |first| now.since(first))
     }
 
     #[inline]

@@ -61,7 +61,9 @@ impl<A> Relays<A> {
     /// Records a refused connection in the answers to the members that asked for one.
     pub(crate) fn record_refusal(&mut self, target: MemberIdx) {
         for relay in &mut self.open {
-            relay.refused |= relay.target == target && is_for_stream(relay.asker_seq);
+            if relay.target == target && is_for_stream(relay.asker_seq) {
+                relay.refused = true;
+            }
         }
     }
 
@@ -103,8 +105,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     ) {
         let back = Dest::Address(source.address);
         let me = self.cx.table.me;
-        let inquiry = Seq::inquired(seq).filter(|_| self.cx.checks_verdicts());
-        // A nack with this number reports no failed ping.
+        let inquiry = if self.cx.checks_verdicts() { Seq::inquired(seq) } else { None };
+        // In an inquiry, a nack with the marked number reports a failed ping. A nack that is sent
+        // before any ping must therefore have the plain number.
         let untried = inquiry.unwrap_or(seq);
         let Some(target) = target.filter(|&target| self.cx.table.get(target).is_some()) else {
             self.send_nack(untried, back);
@@ -120,11 +123,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let is_suspect =
             self.detection.suspicions.get(target).is_some_and(|it| it.silence().is_some());
-        if inquiry.is_some() || is_suspect && self.cx.checks_verdicts() {
+        if inquiry.is_some() || (is_suspect && self.cx.checks_verdicts()) {
             self.send_target_record(source, target);
         }
-        if self.cx.table.state(target) != Some(MemberState::Left)
-            && inquiry.is_some_and(|it| self.answer_inquiry(now, source, it, target))
+        let has_left = self.cx.table.state(target) == Some(MemberState::Left);
+        if !has_left
+            && let Some(number) = inquiry
+            && self.answer_inquiry(now, source, number, target)
         {
             return;
         }
@@ -133,7 +138,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.send_nack(untried, back);
             return;
         }
-        if self.cx.table.state(target) == Some(MemberState::Left) {
+        if has_left {
             // The asker missed the leave, and would report a failure.
             if self.membership.forced_leaves.of(target) == Removal::No {
                 self.gossiper().send_correction(target, back);
@@ -149,7 +154,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let own_seq = self.detection.probes.next_seq();
         let tries_stream = is_for_stream(seq)
             && self.cx.config.mechanisms.stream_ping
-            && self.cx.table.state(target) != Some(MemberState::Left)
+            && !has_left
             && self.cx.budget.take_relay_stream();
         // Only streams reach the member, so a ping by datagram will probably fail. The nack is sent
         // early, so that it does not count as a confirmation.
@@ -271,7 +276,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         };
         let Relay { asker, target, refused, .. } = *relay;
         self.send_nack(asker_seq, Dest::Address(asker));
-        // A ping that may start the pause must have tried both paths.
+        // In a small cluster, the tolerated pause counts from this unanswered ping. The target may
+        // answer only streams, so it gets a ping by stream too.
         let may_start_pause = self.cx.counts_from_first_ping()
             && self.cx.table.state(target) == Some(MemberState::Alive);
         if may_start_pause && !refused && self.cx.tries_streams() && self.take_monitor_stream(now) {

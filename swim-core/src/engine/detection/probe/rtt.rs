@@ -75,7 +75,9 @@ impl LateAcks {
     #[inline]
     pub(crate) fn record(&mut self, now: Time, member: MemberIdx, sent: Time, rtt: Rtt) -> bool {
         if rtt.is_late(now.since(sent)) {
-            return *self.members.entry(member).or_insert(now) <= sent;
+            // A ping from after the first late ack has not waited for the same pause.
+            let first_late_ack = *self.members.entry(member).or_insert(now);
+            return sent >= first_late_ack;
         }
         self.members.remove(&member);
         true

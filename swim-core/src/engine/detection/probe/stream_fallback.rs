@@ -137,9 +137,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let by_stream = by_stream && from_member;
         self.cx.stats.answers_by_stream += u64::from(by_stream);
         self.detection.stream_fallback.record_answer(by_stream);
-        let mut relays = probe.relays().members().iter().filter(|_| !from_member);
-        match relays.find(|&&relay| self.cx.table.lives_at(relay, source.address)) {
-            Some(&relay) => self.detection.contacts.record_useful_relay(now, relay),
+        let mut relay = None;
+        if !from_member {
+            let mut asked = probe.relays().members().iter().copied();
+            relay = asked.find(|&it| self.cx.table.lives_at(it, source.address));
+        }
+        match relay {
+            Some(relay) => self.detection.contacts.record_useful_relay(now, relay),
             None => {
                 self.detection.contacts.record_sender(probe.member);
                 self.cx.table.record_path(probe.member, by_stream);
@@ -202,20 +206,22 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let (member, seq) = (probe.member, probe.stream_seq());
         let ProbePhase::Indirect { relays, repetitions, .. } = &mut probe.phase else { return };
         *repetitions += 1;
-        let (nth, relays) = (*repetitions, relays.clone());
+        let repetition = *repetitions;
+        let relays = relays.clone();
         // The answer to a fourth ping would arrive too late.
-        if nth > 3 {
+        if repetition > 3 {
             return;
         }
-        let by_stream_only = nth != 2 && self.only_streams_reach(member);
+        // A member that only streams reach gets the first and the third repetition.
+        let by_stream_only = repetition != 2 && self.only_streams_reach(member);
         // Earlier probes of a suspect need no repetitions, because further probes follow.
         let may_be_last = self.detection.suspicions.is_expired(member);
-        let needs_stream = by_stream_only || may_be_last && self.needs_both_paths(member);
+        let needs_stream = by_stream_only || (may_be_last && self.needs_both_paths(member));
         if needs_stream {
             self.cx.send_by_stream(Dest::Member(member), Message::Ping { seq }, self.out);
         }
         for &relay in relays.members() {
-            if nth == 1 && self.only_streams_reach(relay) {
+            if repetition == 1 && self.only_streams_reach(relay) {
                 self.cx.send_by_stream(Dest::Member(relay), Message::Ping { seq }, self.out);
             }
         }
@@ -268,8 +274,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if first.is_empty() || rest.is_empty() {
             return self.cx.transmit(back, Message::Delta { updates, wanted }, self.out);
         }
-        // A receiver takes a `Delta` that wants nothing for the whole difference, and stops comparing
-        // if it rejects all its records. So this one wants a version that hardly any member has.
+        // A receiver takes a `Delta` that wants nothing for the whole difference. If it rejects all
+        // records in that, it stops comparing. So the first part asks for version 0, which hardly
+        // any member has.
         self.cx.transmit(back, Message::Delta { updates: first, wanted: &[0] }, self.out);
         self.cx.transmit(back, Message::Delta { updates: rest, wanted }, self.out);
     }

@@ -17,7 +17,9 @@ impl Confirmations {
     /// Adds accusers. Returns true if one was new.
     pub(super) fn add(&mut self, accusers: &Accusers) -> bool {
         let before = self.accusers.len();
-        accusers.iter().for_each(|(accuser, health)| _ = self.accusers.insert(accuser, health));
+        for (accuser, health) in accusers.iter() {
+            self.accusers.insert(accuser, health);
+        }
         self.accusers.len() > before
     }
 

@@ -34,10 +34,12 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     pub(crate) fn confirm(&mut self, now: Time, member: MemberIdx, accusers: &Accusers) -> bool {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
         // Without confirmations, the first accuser is enough to report a cause.
-        let counts = self.cx.config.mechanisms.confirmations;
-        let is_wanted = counts || suspicion.confirmations.accusers.is_empty();
-        let confirmed = is_wanted && suspicion.confirmations.add(accusers) && counts;
-        if suspicion.silence().is_none() && !accusers.is_empty() {
+        let counts_confirmations = self.cx.config.mechanisms.confirmations;
+        let is_wanted = counts_confirmations || suspicion.confirmations.accusers.is_empty();
+        let has_new_accuser = is_wanted && suspicion.confirmations.add(accusers);
+        let confirmed = has_new_accuser && counts_confirmations;
+        let is_local = suspicion.silence().is_none();
+        if is_local && !accusers.is_empty() {
             self.gossip_suspicion(now, member, Role::Follower, None);
         } else if confirmed {
             self.rearm_expiry(now, member);
@@ -96,6 +98,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             return;
         }
         if let Some((_, queued)) = wrongly_presumed {
+            // That accuser has shortened the timeout and renewed the gossip. Both are undone.
             self.rearm_expiry(now, member);
             self.gossiper().restore_queued_update(member, queued);
         }

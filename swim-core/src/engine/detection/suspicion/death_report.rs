@@ -47,7 +47,9 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         rumor: &Rumor,
         by: Option<MemberIdx>,
     ) {
-        if rumor.accusers.contains(rumor.member) {
+        // A death with the member as its own accuser is a crash.
+        let is_crash = rumor.accusers.contains(rumor.member);
+        if is_crash {
             self.handle_reported_crash(now, rumor.member, rumor.incarnation, by);
         } else if self.cx.table.state(rumor.member) == Some(MemberState::Alive) {
             self.schedule_check(now, rumor.member, rumor.incarnation, by);
@@ -68,7 +70,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let is_other = member != self.cx.table.me && self.cx.table.is_live(member);
         if self.cx.table.state(member) == Some(MemberState::Dead) {
             crashed.insert(member);
-        } else if is_other && self.cx.checks_verdicts() && crashed.insert(member) {
+        } else if is_other && self.cx.checks_verdicts() && !crashed.contains(&member) {
+            crashed.insert(member);
             self.detection.crashes.record_refusal(member);
             self.schedule_check(now, member, incarnation, by);
         }
@@ -99,8 +102,9 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };
         let Some(timer) = report.timer.take_if(|timer| timer.at <= now) else { return false };
         self.cx.deadlines.cancel(timer);
-        // An open probe may wait for relays, which the reporter has asked already. That of an old
-        // suspect goes on, or repeated reports would keep each probe from its end.
+        // The check of a crash replaces an open probe, which may wait for relays that the reporter
+        // has asked already. An old suspect keeps its probe. Otherwise repeated reports would keep
+        // each probe from ending.
         let suspicion = self.detection.suspicions.get(member);
         let is_old =
             suspicion.is_some_and(|it| now.since(it.started) > self.cx.config.probe_interval);
@@ -119,7 +123,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     ) -> bool {
         let is_crash = self.detection.suspicions.crashed.contains(&member);
         let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };
-        if is_crash && !std::mem::replace(&mut report.is_confirmed, true) {
+        if is_crash && !report.is_confirmed {
+            report.is_confirmed = true;
             self.gossiper().enqueue(now, member, None, false);
         }
         is_crash
@@ -128,16 +133,19 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Ends the check of a report after this node's `probe` has failed too. Returns true if that
     /// has made the member dead.
     pub(in crate::engine::detection) fn apply_report(&mut self, now: Time, probe: &Probe) -> bool {
-        let (member, suspicions) = (probe.member, &mut self.detection.suspicions);
+        let member = probe.member;
+        let suspicions = &mut self.detection.suspicions;
         let Some(report) = suspicions.end_report(member, &mut self.cx.deadlines) else {
             return false;
         };
         let Some(record) = self.cx.table.get(member).copied() else { return false };
+        // One failed probe is enough only for a crash, and only if this node is not cut off.
         let is_isolated = self.detection.receive_clock.is_stopped() && !report.is_confirmed;
         if is_isolated || !suspicions.crashed.contains(&member) {
             suspicions.crashed.remove(&member);
             return false;
         }
+        // Users see a suspicion before each death, so a member that is still Alive gets one.
         let cause = |reason| Cause { by: report.reporter, reason };
         self.start_suspicion(
             now,

@@ -186,7 +186,9 @@ impl Suspicions {
             return None;
         }
         let report = self.reports.remove(&member)?;
-        report.timer.into_iter().for_each(|timer| deadlines.cancel(timer));
+        if let Some(timer) = report.timer {
+            deadlines.cancel(timer);
+        }
         Some(report)
     }
 

@@ -48,7 +48,9 @@ impl MonitorStreams {
             *self = Self { opened: 0, until: now + probe_interval };
         }
         let is_free = self.opened < MAX_STREAMS;
-        self.opened += usize::from(is_free);
+        if is_free {
+            self.opened += 1;
+        }
         is_free
     }
 
@@ -76,18 +78,20 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         member: MemberIdx,
         suspect: MemberIdx,
     ) -> bool {
-        let (alive, max) = (self.cx.table.alive() as u64, self.cx.config.max_monitors as u64);
+        let alive = self.cx.table.alive() as u64;
+        let max = self.cx.config.max_monitors as u64;
         if alive <= max {
             return true;
         }
         let identity = |member| self.cx.table.profile(member).identity(member);
         let draw = mix(identity(member) ^ mix(identity(suspect)));
+        // The hash is uniform, so about `max / 2` of the Alive members are below this limit.
         draw < u64::MAX / alive * (max / 2)
     }
 
     /// Returns true if this node pings a suspect. A bridge always does, because the suspicions of
     /// one group reach the other one only through it.
-    pub(in crate::engine::detection) fn is_own_duty(&self, now: Time, suspect: MemberIdx) -> bool {
+    pub(in crate::engine::detection) fn must_monitor(&self, now: Time, suspect: MemberIdx) -> bool {
         self.is_monitor(self.cx.table.me, suspect)
             || self.detection.contacts.is_bridge(now, self.cx.config.probe_interval)
     }
@@ -102,7 +106,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if suspicion.role() == Role::Finder {
             return WHOLE_PROBE;
         }
-        if !self.detection.suspicions.is_expired(suspect) && !self.is_own_duty(now, suspect) {
+        if !self.detection.suspicions.is_expired(suspect) && !self.must_monitor(now, suspect) {
             return 0;
         }
         (self.cx.config.max_monitors / self.cx.table.alive().max(1)).max(1)
@@ -114,6 +118,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member) else { return };
         let share = self.share_of_packets(now, member);
         let left = self.suspector().time_left(now, member, silence);
+        // The pause ends within this interval, and its inquiry needs this node's share of packets.
         let is_inquiry_next = share < WHOLE_PROBE && left < self.cx.config.probe_interval * 9 / 10;
         if share == 0 || is_inquiry_next || self.membership.leave.is_some() {
             return;
@@ -131,7 +136,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     fn wants_stream(&self, now: Time, member: MemberIdx, share: usize) -> bool {
         let last = self.detection.suspicions.get(member).and_then(|it| it.last_stream);
         let lifetime = self.cx.config.probe_interval * STREAM as u32;
-        if last.is_some_and(|opened| now.since(opened) < lifetime) {
+        let has_recent_stream = last.is_some_and(|opened| now.since(opened) < lifetime);
+        if has_recent_stream {
+            // A caller that reports no results of streams would not report a refusal either.
             let may_have_ended =
                 self.is_refusing(member) || !self.detection.crashes.has_connected();
             return share > STREAM && may_have_ended;
@@ -173,6 +180,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 self.cx.send_by_stream(to, Message::Gossip(&[rumor]), self.out);
             }
         } else if is_stream_due {
+            // No stream is left. The suspect may be reachable now without this node noticing.
             self.detection.suspicions.set_unreached_since(member, now);
         }
         if has_stream || !needs_stream {

@@ -112,7 +112,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return false;
         };
         self.cx.deadlines.cancel(timer);
-        let accusers = suspicion.confirmations.accusers.len();
+        let lacks_confirmations =
+            suspicion.confirmations.accusers.len() <= self.cx.config.confirmations as usize;
         let is_local = suspicion.silence().is_none();
         if is_local || self.cx.checks_verdicts() {
             let interval = self.cx.config.probe_interval;
@@ -124,12 +125,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if self.cx.checks_verdicts() {
             self.monitor(now, member);
         }
-        is_named && accusers <= self.cx.config.confirmations as usize
+        // With named timers, there are no monitors. Followers probe to confirm the suspicion.
+        is_named && lacks_confirmations
     }
 
-    /// Handles an ack that belongs to no open probe. A suspect that answers late is not silent.
-    /// Through a relay, only an answer to the suspicion counts, because a relay could keep old
-    /// ones.
+    /// Handles an ack that belongs to no open probe. A suspect that answers late is not silent. A
+    /// relay could keep old acks, so a relayed one counts only if its ping was sent during the
+    /// suspicion.
     pub(in crate::engine::detection) fn handle_late_ack(
         &mut self,
         now: Time,
@@ -139,12 +141,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     ) {
         let Some(suspicion) = self.detection.suspicions.get(member) else { return };
         let is_direct = self.cx.table.lives_at(member, source.address);
-        let is_own = is_direct || seq >= suspicion.first_seq;
-        if !is_own || !self.cx.checks_verdicts() && !self.cx.probes_twice() {
+        let answers_suspicion = seq >= suspicion.first_seq;
+        let accepts_late_acks = self.cx.checks_verdicts() || self.cx.probes_twice();
+        if !accepts_late_acks || !(is_direct || answers_suspicion) {
             return;
         }
-        // An older ack by stream may follow one by datagram, which has ended another suspicion.
-        if is_direct && (seq >= suspicion.first_seq || !is_stream_seq(seq)) {
+        // An older ack by stream may follow one by datagram, which has ended another suspicion. It
+        // does not show that datagrams fail.
+        let is_old_stream_ack = is_stream_seq(seq) && !answers_suspicion;
+        if is_direct && !is_old_stream_ack {
             self.cx.table.record_path(member, is_stream_seq(seq));
         }
         if !self.detection.crashes.has_sign(now, member) {

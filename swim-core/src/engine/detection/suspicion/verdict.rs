@@ -51,6 +51,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     pub(super) fn time_left(&self, now: Time, member: MemberIdx, silence: Silence) -> Duration {
         let length = self.suspicion_timeout(member).max(self.cx.config.tolerate_pause);
         let mut silent = self.silent_for(now, silence);
+        // Once another member has reported the death, this node's own outages count too.
         if self.detection.suspicions.get(member).is_some_and(|it| it.has_other_verdict) {
             silent = silent.max(now.since(silence.unreached_since));
         }
@@ -61,7 +62,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// then no longer explained by this node's own trouble.
     pub(crate) fn record_other_verdict(&mut self, now: Time, member: MemberIdx) {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
-        let is_first = !std::mem::replace(&mut suspicion.has_other_verdict, true);
+        let is_first = !suspicion.has_other_verdict;
+        suspicion.has_other_verdict = true;
         if suspicion.silence().is_none() {
             self.start_waiting(now, member, Role::Follower);
         } else if is_first {
@@ -78,7 +80,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
 
     fn expire_after(&mut self, now: Time, member: MemberIdx, delay: Duration) {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
-        if suspicion.expiry.and_then(|timer| self.cx.deadlines.at(timer)) != Some(now + delay) {
+        let armed_for = suspicion.expiry.and_then(|timer| self.cx.deadlines.at(timer));
+        if armed_for != Some(now + delay) {
             self.cx.rearm(&mut suspicion.expiry, Timer::Suspicion(member), now, delay, self.out);
         }
     }
@@ -92,7 +95,9 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             Phase::Expired(_, retries) => retries.saturating_add(1),
             _ => 0,
         };
-        suspicion.expiry.take().into_iter().for_each(|timer| self.cx.deadlines.cancel(timer));
+        if let Some(timer) = suspicion.expiry.take() {
+            self.cx.deadlines.cancel(timer);
+        }
         if self.keep_waiting(now, member, silence) {
             return false;
         }
