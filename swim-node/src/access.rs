@@ -47,14 +47,15 @@ impl FromStr for Subnet {
 
 /// Turns a network of IPv4-mapped IPv6 addresses into an IPv4 network.
 fn canonical(net: IpNet) -> IpNet {
-    let mapped = |bits: u8| match net.network().to_canonical() {
-        IpAddr::V4(address) => Ipv4Net::new(address, bits).ok().map(IpNet::from),
-        IpAddr::V6(_) => None,
-    };
-    match net {
-        IpNet::V4(_) => net,
-        IpNet::V6(_) => net.prefix_len().checked_sub(96).and_then(mapped).unwrap_or(net),
+    // The first 96 bits of a mapped address are fixed, and the other 32 are the IPv4 address.
+    if let IpNet::V6(_) = net
+        && let Some(bits) = net.prefix_len().checked_sub(96)
+        && let IpAddr::V4(address) = net.network().to_canonical()
+        && let Ok(mapped) = Ipv4Net::new(address, bits)
+    {
+        return mapped.into();
     }
+    net
 }
 
 impl fmt::Display for Subnet {

@@ -110,7 +110,8 @@ impl LocalMetadata {
         remove: &[String],
     ) -> Result<(), MetadataError> {
         let before = env.protocol.local_member().metadata.clone();
-        // The protocol would raise the incarnation and gossip, even for the present values.
+        // Unchanged values are left out, because the protocol would raise the incarnation and
+        // gossip them. Reserved keys stay, so that the protocol refuses them.
         set.retain(|key, value| {
             before.get(key) != Some(value) || remove.contains(key) || Member::is_reserved(key)
         });

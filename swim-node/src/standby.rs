@@ -30,8 +30,10 @@ impl Standby {
         if is_on == env.protocol.local_record().is_standby() {
             return;
         }
-        let began = std::mem::replace(&mut self.began, is_on.then_some(env.now));
-        // This standby may have replaced the mark of an earlier one, and outlasts it if it is long.
+        let began = self.began;
+        self.began = is_on.then_some(env.now);
+        // A member may have missed a brief standby altogether, so its end leaves a mark. A long one
+        // needs none, and has also outlasted any mark that it replaced.
         let is_brief = began.is_some_and(|began| env.now < began + longest_silence(env));
         self.mark_expires = is_brief.then(|| env.now + longest_silence(env));
         let mark = if is_brief {

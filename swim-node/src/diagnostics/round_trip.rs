@@ -52,10 +52,10 @@ pub(crate) fn between(
     if protocol.coordinate().is_none() {
         return Err(RoundTripError::Off);
     }
-    let estimate = protocol.round_trip_estimate(one, other);
-    estimate.map(RoundTrip::Estimated).ok_or_else(|| {
-        let unknown = |id: &&MemberId| !protocol.coordinate_of(id).is_some_and(|it| it.is_known());
-        let name = [one, other].into_iter().find(unknown).unwrap_or(other).0.clone();
-        RoundTripError::NoCoordinate { name }
-    })
+    if let Some(estimate) = protocol.round_trip_estimate(one, other) {
+        return Ok(RoundTrip::Estimated(estimate));
+    }
+    let has_first = protocol.coordinate_of(one).is_some_and(|it| it.is_known());
+    let unknown = if has_first { other } else { one };
+    Err(RoundTripError::NoCoordinate { name: unknown.0.clone() })
 }

@@ -62,7 +62,8 @@ impl Encryption {
         packet: &mut BytesMut,
         counters: &mut Counters,
     ) -> bool {
-        self.0.as_ref().is_none_or(|seal| check_encrypted(seal.seal(carrier, packet), counters))
+        let Some(seal) = &self.0 else { return true };
+        check_encrypted(seal.seal(carrier, packet), counters)
     }
 
     /// Like [`encrypt`](Self::encrypt), for a packet of a link.
@@ -72,9 +73,8 @@ impl Encryption {
         packet: &mut BytesMut,
         counters: &mut Counters,
     ) -> bool {
-        self.0
-            .as_ref()
-            .is_none_or(|seal| check_encrypted(seal.seal_chained(chain, packet), counters))
+        let Some(seal) = &self.0 else { return true };
+        check_encrypted(seal.seal_chained(chain, packet), counters)
     }
 
     /// Decrypts a packet in place.

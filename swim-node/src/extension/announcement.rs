@@ -57,13 +57,15 @@ pub(crate) fn of(
         ids.push(id);
         match list(&ids, codec, options) {
             Ok(longer) => announced = longer,
+            // The node runs without this optional extension.
             Err(_) => drop(ids.pop()),
         }
     }
     if ids.is_empty() {
         return Ok(announced);
     }
-    for id in has_links.then_some(LINKS).into_iter().chain([REVISION, INQUIRY]) {
+    let built_in: &[_] = if has_links { &[LINKS, REVISION, INQUIRY] } else { &[REVISION, INQUIRY] };
+    for &id in built_in {
         ids.push(id);
         announced = list(&ids, codec, options).unwrap_or(announced);
     }
@@ -102,10 +104,15 @@ pub(crate) fn has(member: &MemberRecord, id: ExtensionId) -> bool {
     numbers.take(4 * MAX_EXTENSIONS).any(|digits| is_hexadecimal_of(digits, id.number))
 }
 
-/// Stops at the first digit that differs. Parsing each number would take a tenth of a join's time.
+/// Returns true if `digits` spell `number` in hexadecimal. It stops at the first digit that
+/// differs, because parsing each number would take a tenth of a join's time.
 fn is_hexadecimal_of(digits: &[u8], number: u32) -> bool {
-    let rest = digits.iter().rev().try_fold(number, |rest, digit| {
-        (char::from(*digit).to_digit(16) == Some(rest % 16)).then_some(rest / 16)
-    });
-    !digits.is_empty() && rest == Some(0)
+    let mut rest = number;
+    for &digit in digits.iter().rev() {
+        if char::from(digit).to_digit(16) != Some(rest % 16) {
+            return false;
+        }
+        rest /= 16;
+    }
+    !digits.is_empty() && rest == 0
 }

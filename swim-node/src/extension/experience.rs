@@ -26,7 +26,8 @@ impl Experience {
     }
 
     pub(super) fn record_silence(&mut self, now: Instant) {
-        if !self.was_silent(now) && self.last_answer.is_none_or(|at| now - at >= RECENT_ANSWER) {
+        let is_congested = self.last_answer.is_some_and(|at| now - at < RECENT_ANSWER);
+        if !is_congested && !self.was_silent(now) {
             self.silent_until = Some(now + SILENCE_LIFETIME);
         }
     }

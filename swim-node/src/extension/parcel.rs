@@ -47,13 +47,13 @@ impl Parcel {
         need: Need,
         encode: impl Fn(Need) -> F,
     ) {
-        let is_sent =
+        let has_sent_datagram =
             cx.path(to).is_short(len) && cx.send(to, encode(Need::BestEffort).as_ref()).is_ok();
-        let is_recent = matches!(self, Self::Sent(_, at) if cx.now() - *at < STREAM_PAUSE);
-        if is_recent || self.is_under_way() || self.has_arrived() {
+        let has_recent_copy = matches!(self, Self::Sent(_, at) if cx.now() - *at < STREAM_PAUSE);
+        if has_recent_copy || self.is_under_way() || self.has_arrived() {
             return;
         }
-        if !is_sent || need == Need::Reliable || cx.path(to).adds_cheap_copy(need) {
+        if !has_sent_datagram || need == Need::Reliable || cx.path(to).adds_cheap_copy(need) {
             self.send_copy(cx, to, encode(need).as_ref());
         }
     }

@@ -101,7 +101,8 @@ impl Validation {
         budget: &mut usize,
         now: Instant,
     ) -> HoldResult {
-        let (target, quota) = (Target::Address(address), quota_of(update.reporter));
+        let target = Target::Address(address);
+        let quota = quota_of(update.reporter);
         let ping_len = self.sizes.ping_to(&update.update.id);
         let mut last = None;
         if let Some(known @ Challenge { state: State::Address(pending), .. }) =
@@ -143,7 +144,8 @@ impl Validation {
         ping_len: usize,
         budget: &mut usize,
     ) -> HoldResult {
-        let (quota, mut displaced) = (quota_of(update.reporter), 0);
+        let quota = quota_of(update.reporter);
+        let mut displaced = 0;
         // An address that an unknown peer reported first moves to the quota of members.
         if challenges.get_mut(cookie).is_some_and(|challenge| challenge.quota < quota)
             && let Some(mut challenge) = challenges.remove(cookie)
@@ -272,6 +274,7 @@ pub(crate) fn handle_answer(
     let updates = std::mem::take(&mut pending.updates);
     pending.stage = ValidationStage::Answered;
     pending.answered_by = Some(name.into());
+    // The challenge stays for a moment if updates were dropped, so that `has_answered` finds it.
     let end = pending.has_dropped_updates.then_some(now + RETRY_PAUSE);
     challenges.reschedule(cookie, end);
     updates.into_iter().partition(|pending| pending.update.id.as_str() == name)

@@ -100,7 +100,10 @@ impl Admission {
     /// Returns true if an update with this name and address would be rejected, whatever the
     /// embedding program decides.
     pub(crate) fn is_forbidden(&self, env: &Env, name: &str, address: &SocketAddr) -> bool {
-        !env.allowed.has(address) || self.is_full(env) && env.protocol.held_record(name).is_none()
+        if !env.allowed.has(address) {
+            return true;
+        }
+        self.is_full(env) && env.protocol.held_record(name).is_none()
     }
 
     fn is_full(&self, env: &Env) -> bool {
@@ -119,9 +122,8 @@ impl Admission {
         env.protocol.held_record(name).is_some_and(|it| it.state.is_live() || self.admit.is_none())
     }
 
-    /// Asks the embedding program about the sender of a request for all members, if its record
-    /// would reach the program only after the answer: its address is validated first, or its
-    /// tombstone overrides it. Returns false if the program rejects it.
+    /// Asks the embedding program about the sender of a request for all members, before the request
+    /// is answered. Returns false if the program rejects it.
     pub(super) fn check_requester(
         &mut self,
         env: &mut Env,
@@ -130,10 +132,13 @@ impl Admission {
     ) -> bool {
         let Some(address) = update.address else { return true };
         let known = env.protocol.held_record(update.id);
-        let is_late = address.ip() != from.ip()
-            || known.is_some_and(|it| update.incarnation < it.incarnation);
-        let is_changed =
-            known.is_none_or(|it| has_changes(it, &UpdateRef { incarnation: u64::MAX, ..*update }));
+        // Usually the program sees the sender's record in time anyway. It sees it only after the
+        // answer if the address must be validated first, or if a tombstone overrides the record.
+        let needs_validation = address.ip() != from.ip();
+        let is_overridden = known.is_some_and(|it| update.incarnation < it.incarnation);
+        let is_late = needs_validation || is_overridden;
+        let as_latest = UpdateRef { incarnation: u64::MAX, ..*update };
+        let is_changed = known.is_none_or(|it| has_changes(it, &as_latest));
         if !is_late || !is_changed || self.is_forbidden(env, update.id, &address) {
             return true;
         }
@@ -141,10 +146,18 @@ impl Admission {
         let metadata = metadata(update, known);
         let Some(newcomer) = newcomer(update, known, &metadata, from) else { return true };
         let result = call_program(|| {
-            self.admit.as_mut().map_or(Ok(()), |admit| admit(&newcomer))?;
-            let admit_merge = self.admit_merge.as_mut().filter(|_| known.is_none());
-            let merge = Merge { newcomers: std::slice::from_ref(&newcomer), told_from: from };
-            admit_merge.map_or(Ok(()), |admit_merge| admit_merge(&merge))
+            if let Some(admit) = &mut self.admit {
+                admit(&newcomer)?;
+            }
+            if known.is_none()
+                && let Some(admit_merge) = &mut self.admit_merge
+            {
+                admit_merge(&Merge {
+                    newcomers: std::slice::from_ref(&newcomer),
+                    told_from: from,
+                })?;
+            }
+            Ok(())
         });
         let Err(why) = result else { return true };
         self.handle_rejection(env, update.id, update.address, &Rejection::Veto(why));
@@ -178,6 +191,7 @@ impl Admission {
         let mut can_replace_one = false;
         let mut has_room = room > 0;
         if room == 0 || updates > room {
+            // New members may replace those that died or left.
             let reapable = env.protocol.reapable_count();
             has_room |= reapable > 0;
             match sender(env) {
@@ -187,6 +201,7 @@ impl Admission {
         }
         let now = env.now;
 
+        // Views that differ only in rejected members are not compared again.
         let differences = &mut self.rejected_differences;
         differences.update_room(has_room);
         let is_partner = differences.is_partner(from, by_stream);
@@ -212,8 +227,10 @@ impl Admission {
         let mut adds_members = false;
         messages.retain_updates(|update| {
             let requester = self.sync_requester.as_ref();
-            let is_own = requester.is_none_or(|requester| requester.name.as_str() == update.id);
-            let has_place = room > 0 || can_replace_one && is_own;
+            // In a join request, only the joining node itself may replace an old member.
+            let may_replace =
+                requester.is_none_or(|requester| requester.name.as_str() == update.id);
+            let has_place = room > 0 || (can_replace_one && may_replace);
             match self.decide(env, from, update, has_place) {
                 UpdateDecision::Keep => true,
                 UpdateDecision::Ignore => false,
@@ -240,6 +257,8 @@ impl Admission {
         if !is_partner {
             return;
         }
+        // The packet answers this node's comparison. If nothing is left of its differences, they
+        // consist of rejected members, and are remembered.
         if count_differences(messages) > 0 {
             self.rejected_differences.handle_accepted();
         } else if has_delta && !has_requests(messages) {

@@ -65,7 +65,10 @@ impl Applicants {
 
     /// Returns true if this node has yet to ask the peer at `source` for its record.
     pub(super) fn take_question(&mut self, source: SocketAddr) -> bool {
-        self.at(source).is_some_and(|it| !std::mem::replace(&mut it.is_asked, true))
+        let Some(applicant) = self.at(source) else { return false };
+        let is_first = !applicant.is_asked;
+        applicant.is_asked = true;
+        is_first
     }
 
     pub(super) fn add_waiting(&mut self, source: SocketAddr, messages: Vec<GossipMessage>) {

@@ -86,6 +86,7 @@ impl Contacts {
     /// Records that a stream worked, or why it failed.
     pub(crate) fn record_stream(&mut self, to: SocketAddr, mut stream: LastStream) {
         let last = &mut self.entry(&to).last_stream;
+        // If no outage explains the last failure, none explains a further one.
         if let Some(unexplained) =
             last.as_ref().filter(|it| it.failure.is_some() && !it.is_in_outage)
         {
@@ -107,7 +108,10 @@ impl Contacts {
     pub(crate) fn handle_return(&mut self, address: Option<SocketAddr>, now: Instant) {
         let explain = |contact: &mut AddressContact| {
             if let Some(last) = &mut contact.last_stream {
-                last.is_in_outage |= last.next_datagram.is_none_or(|at| now - at < RETURN_TIME);
+                // The outage explains a failure if no datagram has arrived between that and the
+                // return.
+                let was_silent = last.next_datagram.is_none_or(|at| now - at < RETURN_TIME);
+                last.is_in_outage |= was_silent;
             }
         };
         match address {

@@ -74,7 +74,8 @@ impl Check {
 
     fn is_valid(&self, now: Instant) -> bool {
         let is_present = self.presence(now) == Presence::Present;
-        now.duration_since(self.started) < if is_present { ANSWER_VALIDITY } else { VALIDITY }
+        let validity = if is_present { ANSWER_VALIDITY } else { VALIDITY };
+        now.duration_since(self.started) < validity
     }
 }
 
@@ -171,8 +172,9 @@ impl Namesakes {
         self.refusal
     }
 
-    /// Returns whether another run with the name in an update is at another address. Starts a check
-    /// if that is not known.
+    /// Handles an update that places a new run of a live member at another address. Returns whether
+    /// the member still runs at its old one, and starts a check if that is not known. Returns
+    /// `Absent` for any other update.
     fn presence_of_namesake(
         &mut self,
         env: &mut Env,
@@ -194,13 +196,16 @@ impl Namesakes {
         }
         let (address, now) = (known.address, env.now);
         if update.id == env.own_name() {
-            // Other updates may be left over from this node's last run, and must be refuted.
+            // Only a packet of the newcomer itself shows that it runs. An update that merely
+            // mentions it may be left over from this node's last run, and must be refuted.
             let is_running = role != Role::Mentioned;
             return if is_running { self.report_own(env, newcomer) } else { Presence::Absent };
         }
         if let Some(check) = self.checks.get(&address).filter(|check| check.is_valid(now)) {
             return check.presence(now);
         }
+        // A new check starts. If the member has lately answered for the same newcomer, its silence
+        // now counts as a pause.
         let is_clone = |check: &Check| {
             check.presence(now) == Presence::Present && now - check.started < CLONE_RETENTION
         };

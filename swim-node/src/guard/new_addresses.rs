@@ -66,7 +66,8 @@ impl NewAddresses {
         is_unknown: bool,
         messages: &mut Messages<'_>,
     ) -> Vec<MemberUpdate> {
-        let (from, now) = (packet.from, env.now);
+        let from = packet.from;
+        let now = env.now;
         // Like a stream, the answer to a question shows that the sender has its address.
         let by_stream =
             matches!(packet.via, Via::Request | Via::IdentifiedSender { is_live: false });
@@ -85,6 +86,7 @@ impl NewAddresses {
             Via::Datagram => MAX_AMPLIFICATION * packet.len,
             _ => PINGS_PER_STREAM * self.validation.min_ping_len(),
         };
+        // The answers to an unvalidated source have a budget too. The pings use the smaller one.
         let mut budget = &mut own_budget;
         if let Origin::Unvalidated { budget: answers, .. } = &mut packet.origin
             && *answers.bytes() <= *budget
@@ -99,6 +101,8 @@ impl NewAddresses {
                 sender_names.as_ref().is_none_or(|names| has_name(&*env.transport, names, name));
             by_stream && address.ip() == from.ip() && can_have_name
         };
+        // An update stays in the packet if it needs no validation. Any other one is dropped, waits
+        // for its sender to be identified, or waits for its address to answer.
         let mut from_unknown = Vec::new();
         messages.retain_updates(|update| {
             let is_own = update.address.is_some_and(|at| is_about_sender(env, update.id, at));
@@ -142,7 +146,7 @@ impl NewAddresses {
                 return false;
             }
             let is_located = location == Location::Confirmed
-                || is_authenticated && location == Location::Unknown;
+                || (is_authenticated && location == Location::Unknown);
             if is_located && !must_answer {
                 return true;
             }
@@ -242,13 +246,15 @@ fn may_have_ended(env: &Env, update: &UpdateRef<'_>, is_fresh: bool, is_own: boo
     let is_stale = env.time < env.stale_until && !is_fresh;
     let is_doubtful = is_stale
         || env.unlisted.has_left(update.id, update.incarnation)
-        || !is_own && env.unlisted.has_just_died(update.id, update.incarnation);
-    is_doubtful
-        && update.state.is_live()
-        && env
-            .protocol
-            .held_record(update.id)
-            .is_none_or(|it| !it.state.is_live() && it.incarnation < update.incarnation)
+        || (!is_own && env.unlisted.has_just_died(update.id, update.incarnation));
+    if !is_doubtful || !update.state.is_live() {
+        return false;
+    }
+    // The update matters only if it adds the member or revives it.
+    match env.protocol.held_record(update.id) {
+        Some(known) => !known.state.is_live() && known.incarnation < update.incarnation,
+        None => true,
+    }
 }
 
 /// Returns the address at which an update would place a member, if this node does not know the

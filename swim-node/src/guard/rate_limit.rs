@@ -107,10 +107,13 @@ impl SourceLimits {
         }
         let hash = self.secret.hash(key) as usize;
         let first = hash % BUCKETS;
-        let another = (first + 1 + hash / BUCKETS % (BUCKETS - 1)) % BUCKETS;
-        let left = [first, another].map(|at| self.take_at(at, now));
+        let distance = 1 + hash / BUCKETS % (BUCKETS - 1);
+        let second = (first + distance) % BUCKETS;
+        // Both buckets give a token, and one is enough.
+        let has_first = self.take_at(first, now);
+        let has_second = self.take_at(second, now);
         // The source is checked first, so that it cannot use up the common limit.
-        left.contains(&true) && self.all.take(self.rate.times(TOTAL_FACTOR), now)
+        (has_first || has_second) && self.all.take(self.rate.times(TOTAL_FACTOR), now)
     }
 
     fn take_at(&mut self, place: usize, now: Instant) -> bool {
@@ -118,6 +121,7 @@ impl SourceLimits {
             return self.buckets[at].1.take(self.rate, now);
         }
         if self.buckets.len() == self.buckets.capacity() {
+            // Buckets that are full again need no entry.
             self.buckets.retain(|(_, bucket)| bucket.0 > Some(now));
             // Room for as many again, so that these searches stay rare.
             self.buckets.reserve_exact(self.buckets.len().min(BUCKETS - self.buckets.len()));

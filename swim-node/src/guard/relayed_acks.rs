@@ -70,7 +70,8 @@ impl RelayedAcks {
         let is_request = received.signature.is_empty();
         let (author, receiver) = if is_request { (to, from) } else { (from, to) };
         if receiver.as_str() != env.own_name() {
-            // Only the first relay passes it on, so it cannot circulate.
+            // This node is the relay. It forwards only what comes from the author, so that nothing
+            // can circulate.
             let is_from_author = match env.transport.authenticated_names(source) {
                 Some(names) => has_name(&*env.transport, &names, author.as_str()),
                 None => {
@@ -81,11 +82,13 @@ impl RelayedAcks {
                 send_signature(outbox, receiver.address, received);
             }
         } else if is_request {
+            // This node is the target.
             let signature = outbox.signatures.sign_one(&statement)?;
             send_signature(outbox, source, Signature { signature, ..received });
         } else if nonce == self.secret.hash((seq, from.as_str()))
             && outbox.signatures.check(&statement, received.signature)
         {
+            // This node has asked, and the target has signed.
             return Some((seq, from.clone()));
         }
         None

@@ -63,7 +63,7 @@ impl RejectedDifferences {
     /// Returns true if a packet is from the partner, or came by stream from its host.
     pub(crate) fn is_partner(&self, from: SocketAddr, by_stream: bool) -> bool {
         let Some(Partner { address, .. }) = self.partner else { return false };
-        address == from || by_stream && address.ip() == from.ip()
+        address == from || (by_stream && address.ip() == from.ip())
     }
 
     /// Notes whether the member table has room. When it has room again, rejected members may be
@@ -91,6 +91,8 @@ impl RejectedDifferences {
             let position = self.known.iter().position(|(known, _)| *known == difference);
             if let Some(position) = position {
                 let (_, since) = self.known[position];
+                // A known difference is compared again only with the partner, and only when it is
+                // old.
                 let is_old = now.saturating_duration_since(since) >= RETRY_INTERVAL;
                 if !is_partner || !is_old {
                     return false;

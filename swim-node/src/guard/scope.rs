@@ -96,6 +96,7 @@ impl Guard {
             return None;
         }
         let peer = self.unaccepted_sender(env, packet, messages)?;
+        // A peer that is known only by its address may name itself in its record.
         let own_record = all_updates(messages).find(|it| is_own_record(env, packet, &peer, it));
         let name = peer.name.clone().or(own_record.map(|it| it.id.into()));
         let has_record = own_record.is_some();
@@ -105,9 +106,10 @@ impl Guard {
             self.former_hosts.insert(packet.source.ip());
         }
         let is_request = |it: MessageRef<'_>| matches!(it, MessageRef::SyncRequest { .. });
-        if packet.via == Via::Request
-            && messages.iter().any(is_request)
-            && own_record.is_some_and(|it| !self.admission.check_requester(env, packet.from, &it))
+        let is_join = packet.via == Via::Request && messages.iter().any(is_request);
+        if is_join
+            && let Some(record) = own_record
+            && !self.admission.check_requester(env, packet.from, &record)
         {
             messages.retain_updates(|_| false);
         }
@@ -117,6 +119,7 @@ impl Guard {
             env.protocol.held_record(name.as_str()).is_some()
                 && !self.admission.vetoes.has(name, env.now)
         });
+        // Only updates about the peer and about this node are handled now.
         let is_permitted = |update: &UpdateRef<'_>| match update.id == env.own_name() {
             true => may_return || asks_for_own_record(env, update),
             false => name.as_ref().is_some_and(|it| is_about(it, update)),
@@ -291,8 +294,8 @@ impl Guard {
         });
     }
 
-    /// Notes who an agent is that has answered with the name `name`. Returns false if it gets none
-    /// of the messages that have waited for it: a reconnect would only mislead it.
+    /// Notes the agent `name` that has answered a question. Returns false if the next `step` must
+    /// not be taken: this node would reject the agent, so a reconnect would only mislead it.
     pub(super) fn note_identified(&mut self, env: &Env, name: &str, step: &Identified) -> bool {
         match step {
             Identified::Send(to, _) => return !self.admission.is_forbidden(env, name, to),
@@ -336,7 +339,11 @@ fn stream_opener(message: MessageRef<'_>) -> Option<&str> {
 
 /// Returns true if a packet has come from this address. An inbound stream does not show the port.
 fn is_source(packet: &Packet, address: SocketAddr) -> bool {
-    address == packet.source || packet.via == Via::Request && address.ip() == packet.source.ip()
+    if packet.via == Via::Request {
+        address.ip() == packet.source.ip()
+    } else {
+        address == packet.source
+    }
 }
 
 fn is_about(name: &MemberId, update: &UpdateRef<'_>) -> bool {
@@ -402,7 +409,9 @@ fn split(
         } else if is_whole(message) {
             (true, false)
         } else if is_gossip {
-            (false, updates(message).any(|it| !is_permitted(&it) && !is_known(env, &it)))
+            let has_new_updates =
+                updates(message).any(|it| !is_permitted(&it) && !is_known(env, &it));
+            (false, has_new_updates)
         } else {
             // A message that has waited is no datagram any more, so its rule applies here.
             let may_be_datagram = matches!(rule(message).sources, Sources::Any | Sources::Known);
@@ -418,6 +427,7 @@ fn split(
             permitted.push(message.to_message());
             continue;
         }
+        // Of any other message, only the permitted updates are handled now.
         let updates = updates(message).filter(&is_permitted).map(UpdateRef::to_update);
         let updates = Vec::from_iter(updates);
         if !updates.is_empty() {

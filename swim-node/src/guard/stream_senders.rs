@@ -114,6 +114,7 @@ impl StreamSenders {
         }
         sender.next_question = now + PAUSE;
         let is_unanswered = sender.cookie.is_some();
+        // A repeated question keeps its cookie until that expires, so that a slow answer counts.
         sender.cookie.take_if(|(_, expiry)| *expiry <= now);
         let fresh = Seq::Cookie(self.cookies.hash((&member.id, env.time.0))).write();
         let (cookie, _) = *sender.cookie.get_or_insert((fresh, now + COOKIE_LIFETIME));
@@ -127,13 +128,13 @@ impl StreamSenders {
     /// Stores the digest in a packet, if the packet also has the cookie of the open question.
     pub(crate) fn handle_answer(&mut self, env: &Env, messages: &Messages<'_>) {
         let mut numbers = numbers(messages);
-        if let Some(((digest, _), (cookie, name))) = numbers.next().zip(numbers.next())
-            && let Some(sender) = self.senders.get_mut(&MemberId::from(name))
-            && sender
-                .cookie
-                .take_if(|(open, expiry)| *open == cookie && env.now < *expiry)
-                .is_some()
-        {
+        let Some((digest, _)) = numbers.next() else { return };
+        let Some((cookie, name)) = numbers.next() else { return };
+        let Some(sender) = self.senders.get_mut(&MemberId::from(name)) else { return };
+        let is_expected =
+            sender.cookie.is_some_and(|(open, expiry)| open == cookie && env.now < expiry);
+        if is_expected {
+            sender.cookie = None;
             sender.digest = Some(digest);
         }
     }

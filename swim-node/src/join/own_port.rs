@@ -70,9 +70,9 @@ impl OwnPort {
             self.reached_by.push(member);
         }
         let enough = (env.protocol.cluster_size() / 2).min(ENOUGH_MEMBERS);
-        self.blocked_member() == Some(member)
-            || self.reached_by.len() >= enough
-            || self.verdict_due.is_some_and(|due| due <= env.now)
+        let was_blocked = self.blocked_member() == Some(member);
+        let is_verdict_overdue = self.verdict_due.is_some_and(|due| due <= env.now);
+        was_blocked || self.reached_by.len() >= enough || is_verdict_overdue
     }
 
     /// Returns the member that has last found the port closed.

@@ -88,7 +88,8 @@ impl ReachabilityQuestion {
     /// Returns why the latest member that was asked does not reach this node.
     pub(crate) fn unreached(&self, now: Instant) -> Option<&Unreached> {
         let (unreached, _) = self.unreached.as_ref()?;
-        (self.next_question.is_some() || self.has_recent_no(now)).then_some(unreached)
+        let is_current = self.next_question.is_some() || self.has_recent_no(now);
+        is_current.then_some(unreached)
     }
 
     fn has_recent_no(&self, now: Instant) -> bool {
@@ -122,7 +123,8 @@ impl ReachabilityQuestion {
             && self.next_question.is_none()
             && let Some(member) = other_member(env, env.protocol.local_record().address)
         {
-            (self.member, self.seed) = (Some(member), Some(member));
+            self.member = Some(member);
+            self.seed = Some(member);
             self.next_question = Some(env.now);
             self.pause = PAUSES[0];
         }
@@ -135,17 +137,25 @@ impl ReachabilityQuestion {
         if self.reached_by.is_none() && self.is_settled {
             self.reached_by = env.live_address(name);
         }
-        if !self.port.is_open()
-            && env.live_address(name).is_none_or(|member| self.port.record_ping(env, member))
-        {
+        if self.port.is_open() {
+            return;
+        }
+        let shows_open_port = match env.live_address(name) {
+            Some(member) => self.port.record_ping(env, member),
+            None => true,
+        };
+        if shows_open_port {
             self.handle_open_port();
         }
     }
 
     /// Notes that others reach this node's port. A join still needs its "yes".
     pub(super) fn handle_open_port(&mut self) {
-        if std::mem::take(&mut self.port).needs_question()
-            && let Some(member) = self.member.filter(|_| !self.is_pending())
+        let was_in_doubt = self.port.needs_question();
+        self.port = OwnPort::default();
+        if was_in_doubt
+            && !self.is_pending()
+            && let Some(member) = self.member
         {
             self.handle_reached(member);
         }
@@ -180,8 +190,8 @@ impl ReachabilityQuestion {
         self.next_question = None;
     }
 
-    /// Schedules the next question, because the member does not know the answer so far. `listed` is
-    /// a member to ask instead if no member is listed at this address.
+    /// Schedules the next question, because the member does not know the answer so far. If its
+    /// address is that of a load balancer, `listed` is a real member to ask instead.
     fn handle_pending(&mut self, member: SocketAddr, listed: Option<SocketAddr>, now: Instant) {
         if self.member == Some(member) {
             self.is_asked = false;
@@ -255,6 +265,7 @@ impl ReachabilityQuestion {
 
     /// Asks whether others reach this node, if the question is due.
     pub(super) fn handle_timeout(&mut self, env: &mut Env, outbox: &mut Outbox) {
+        // The last question has timed out, if it is still open.
         if self.next_question.is_some_and(|at| at <= env.now)
             && let Some(member) = self.member
         {
@@ -296,12 +307,15 @@ impl ReachabilityQuestion {
         if self.is_settled && !self.port.needs_question() {
             return None;
         }
+        // While the port is in doubt, an answer can show that the member's ping has arrived. A
+        // rejection does so too, because a member rejects a node that it lists as dead.
+        let has_ping_arrived = match answer {
+            Reachability::Reached => self.is_settled,
+            Reachability::Unreached(reason) => reason == UnreachedReason::Rejected,
+            Reachability::Pending => false,
+        };
         let reason = match answer {
-            // The member's ping has arrived. It rejects a node that it lists as dead.
-            Reachability::Reached | Reachability::Unreached(UnreachedReason::Rejected)
-                if self.port.needs_question()
-                    && (self.is_settled || answer != Reachability::Reached) =>
-            {
+            _ if has_ping_arrived && self.port.needs_question() => {
                 // A question to a silent member would hold up those to all others.
                 let is_alive = |address: &SocketAddr| {
                     env.protocol.record_at(address).is_some_and(|it| it.state == MemberState::Alive)

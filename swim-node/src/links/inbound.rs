@@ -44,20 +44,23 @@ pub(crate) struct Receiver {
 }
 
 impl Receiver {
-    /// Returns `None` if the packet is malformed.
+    /// Reads the parts of a packet, and returns the frames that they complete. Returns `None` if
+    /// the packet is malformed.
     fn read<'a>(&mut self, content: &'a [u8], now: Instant) -> Option<Frames<'a>> {
         let (lane, mut parts) = LaneId::read(content)?;
-        let earned = self.deadline + TIME_PER_BYTE * u32::try_from(parts.len()).ok()?;
-        let (was_idle, mut frames) = (self.incomplete.is_empty(), Vec::new());
+        let earned_deadline = self.deadline + TIME_PER_BYTE * u32::try_from(parts.len()).ok()?;
+        let was_idle = self.incomplete.is_empty();
+        let mut frames = Vec::new();
         while !parts.is_empty() {
             let (missing, rest) = parts.split_first_chunk()?;
-            let (missing, begun) = (u32::from_be_bytes(*missing), self.incomplete.remove(&lane));
+            let missing = u32::from_be_bytes(*missing);
+            let begun = self.incomplete.remove(&lane);
             if missing == CANCEL {
                 parts = rest;
                 continue;
             }
-            let (missing, part) = (missing as usize, rest.len().min(missing as usize));
-            let (part, rest) = rest.split_at(part);
+            let missing = missing as usize;
+            let (part, rest) = rest.split_at(missing.min(rest.len()));
             parts = rest;
             let mut bytes = match begun {
                 Some(frame) if frame.missing == missing => frame.bytes,
@@ -79,7 +82,8 @@ impl Receiver {
                 missing => drop(self.incomplete.insert(lane, Incomplete { bytes, missing })),
             }
         }
-        (self.last_packet, self.deadline) = (now, now + PROGRESS_TIMEOUT);
+        self.last_packet = now;
+        self.deadline = now + PROGRESS_TIMEOUT;
         if self.incomplete.contains_key(&lane) {
             self.last_parts.insert(lane.extension, now);
             if self.last_parts.len() > MAX_LANES {
@@ -87,7 +91,8 @@ impl Receiver {
             }
         }
         if !was_idle && !self.incomplete.is_empty() {
-            self.deadline = self.deadline.min(earned);
+            // A sender that keeps a frame incomplete gets only the time that its bytes have earned.
+            self.deadline = self.deadline.min(earned_deadline);
         }
         Some((lane.extension, frames))
     }
@@ -121,6 +126,7 @@ impl InboundLinks {
     ) -> Option<LinkId> {
         self.remove(&member);
         if self.receivers.len() >= self.limits.links {
+            // The link that was idle longest makes room, or else the one that is stuck longest.
             let rank = |it: &Receiver| (!it.incomplete.is_empty(), it.last_packet);
             let (&id, victim) = self.receivers.iter().min_by_key(|(_, it)| rank(it))?;
             if !victim.incomplete.is_empty() && now - victim.last_packet < STUCK {

@@ -119,6 +119,7 @@ impl OutboundLinks {
         self.senders.values().any(|sender| !sender.queue.is_empty())
     }
 
+    /// Returns the next packet of a ready link, or opens the connection that the link lacks.
     pub(crate) fn next_step(&mut self, now: Instant) -> Option<Step<'_>> {
         loop {
             let member = self.ready.front()?;
@@ -168,7 +169,8 @@ impl OutboundLinks {
     /// Closes a connection. Returns true if it had frames, which then wait for the next one.
     pub(crate) fn disconnect(&mut self, id: LinkId, now: Instant) -> bool {
         let Some((member, sender)) = self.find(id) else { return false };
-        let (member, has_frames) = (member.clone(), !sender.queue.is_empty());
+        let member = member.clone();
+        let has_frames = !sender.queue.is_empty();
         if has_frames {
             sender.disconnect(now);
             self.closed.push(id);
@@ -205,7 +207,9 @@ impl OutboundLinks {
     fn remove_if(&mut self, is_over: impl Fn(&Sender) -> bool) {
         self.senders.retain(|_, sender| {
             let is_over = is_over(sender);
-            self.closed.extend(sender.connection.as_ref().filter(|_| is_over).map(|it| it.id));
+            if is_over && let Some(connection) = &sender.connection {
+                self.closed.push(connection.id);
+            }
             !is_over
         });
     }

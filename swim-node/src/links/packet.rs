@@ -29,6 +29,7 @@ pub(super) struct LaneId {
 
 impl LaneId {
     pub(super) fn of(extension: u32, len: usize) -> Self {
+        // The first class that is large enough, or else the last one.
         let class = CLASSES[..2].iter().filter(|largest| len > **largest).count();
         Self { extension, class: class as u8 }
     }

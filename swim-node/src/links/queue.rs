@@ -74,6 +74,7 @@ impl Queue {
     /// Replaces `out` by the content of the next packet, with about `room` bytes at most.
     pub(super) fn next_packet(&mut self, room: usize, out: &mut Vec<u8>) -> Option<Receipt> {
         loop {
+            // The lanes take turns, so the search starts after the last one and wraps around.
             let later = self.lanes.range((Excluded(self.last_turn), Unbounded));
             let (&id, _) = later.chain(&self.lanes).find(|(_, lane)| !lane.unsent.is_empty())?;
             self.last_turn = id;
@@ -93,6 +94,7 @@ impl Queue {
 
     pub(super) fn acknowledge(&mut self, Receipt { lane: id, ended, begun }: Receipt) {
         let Some(lane) = self.lanes.get_mut(&id) else { return };
+        // A cancelled frame ends too, but has not arrived.
         for frame in lane.sent.drain(..ended).filter(|frame| frame.sent == frame.bytes.len()) {
             frame.tracker.replace_acknowledged(frame.sent);
             frame.tracker.record_arrival();
@@ -110,7 +112,10 @@ impl Queue {
             std::mem::swap(&mut lane.sent, &mut lane.unsent);
             lane.unsent.retain_mut(|frame| {
                 frame.sent = 0;
-                frame.restarts += u8::from(frame.tracker.replace_acknowledged(0) > 0);
+                let was_partly_received = frame.tracker.replace_acknowledged(0) > 0;
+                if was_partly_received {
+                    frame.restarts += 1;
+                }
                 frame.restarts <= MAX_RESTARTS && !frame.tracker.is_cancelled()
             });
             lane.unsent_bytes = lane.unsent.iter().map(Queued::cost).sum();
@@ -156,6 +161,7 @@ impl Lane {
                     return (ended, begun);
                 }
             } else if frame.sent > 0 {
+                // The member has the start of this cancelled frame, and must drop it.
                 out.put_u32(CANCEL);
             } else {
                 continue;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use super::queue::{Queue, Receipt};
 use super::types::LinkId;
 use super::window::Window;
+use crate::clock::earliest;
 use crate::encryption::Carrier;
 
 /// Time after which a link without frames is closed.
@@ -102,10 +103,13 @@ impl Sender {
             if let Some(receipt) = receipt {
                 self.queue.acknowledge(receipt);
                 connection.round_trip = Some(now - sent);
-                (self.last_progress, self.retry_pause) = (now, RETRY_PAUSES[0]);
+                self.last_progress = now;
+                self.retry_pause = RETRY_PAUSES[0];
             }
         }
-        self.was_silent &= !self.queue.is_empty();
+        if self.queue.is_empty() {
+            self.was_silent = false;
+        }
         true
     }
 
@@ -129,12 +133,13 @@ impl Sender {
 
     fn silence_deadline(&self) -> Option<Instant> {
         let is_quick = self.last_round_trip().is_some_and(|time| time < QUICK);
-        (is_quick && !self.was_silent && !self.queue.is_empty())
-            .then(|| self.last_progress + SILENCE_TIMEOUT)
+        let expects_quick_ack = is_quick && !self.was_silent && !self.queue.is_empty();
+        expects_quick_ack.then(|| self.last_progress + SILENCE_TIMEOUT)
     }
 
     pub(super) fn next_timeout(&self) -> Instant {
-        self.retry_at.into_iter().chain(self.silence_deadline()).fold(self.end(), Instant::min)
+        let end = self.end();
+        earliest([self.retry_at, self.silence_deadline()]).map_or(end, |at| at.min(end))
     }
 
     /// Gives up a silent connection, and returns it.

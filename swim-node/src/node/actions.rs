@@ -82,6 +82,7 @@ impl NodeCore {
         if let Some((member, answer)) = env.protocol.take_answer() {
             view.outliers.record_answer(member.as_str(), answer, env.now);
         }
+        // The ack of a query has come from another member than its author, so it was relayed.
         if let Some(GossipAction::QueryAck { id, from: member }) = actions.first()
             && env.protocol.record_at(from).is_some_and(|sender| sender.id != *member)
         {
@@ -180,6 +181,7 @@ impl NodeCore {
             self.guard.namesakes.forget(&event.address);
         }
         if has_joined || event.kind == EventKind::Refuted {
+            // `None` stands for this node itself.
             let other = (event.member.as_str() != self.env.own_name()).then_some(event.address);
             self.guard.contacts.handle_return(other, self.env.now);
             self.outbox.streams.handle_return(other);

@@ -65,8 +65,10 @@ impl NodeCore {
         if stream.purpose == Purpose::Probe && failure.is_some_and(StreamFailure::is_shortage) {
             self.report(stream.to, Connection::NotOpened);
         }
-        let is_evidence = self.is_evidence(stream);
-        let Some(watcher) = self.watcher.as_mut().filter(|_| is_evidence) else { return };
+        if !self.is_evidence(stream) {
+            return;
+        }
+        let Some(watcher) = &mut self.watcher else { return };
         match watcher.handle_stream_end(&self.env, self.view.members(), id, stream, failure) {
             Some(StreamEnd::Refused) => self.report(stream.to, Connection::Refused),
             Some(StreamEnd::ClosedBy(name)) => self.report_of(&name, stream.to, Connection::Closed),

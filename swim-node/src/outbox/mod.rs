@@ -117,7 +117,8 @@ impl Outbox {
     /// Replaces the transport by one of the same kind at another address.
     pub(crate) fn set_transport(&mut self, transport: Arc<dyn TransportInfo>, bound: SocketAddr) {
         self.signatures.transport = Arc::clone(&transport);
-        (self.transport, self.bound) = (transport, bound);
+        self.transport = transport;
+        self.bound = bound;
     }
 
     pub(crate) fn codec(&self) -> &Arc<dyn Codec> {
@@ -265,8 +266,10 @@ impl Outbox {
     ) -> Option<StreamId> {
         let mut packet = self.new_packet();
         messages.iter().for_each(|message| self.codec.append_ref(*message, &mut packet));
-        let (id, now) = (self.streams.next_id(), self.clock.now());
-        (self.check_destination(&to) && self.streams.send(to, packet, purpose, now)).then_some(id)
+        let id = self.streams.next_id();
+        let now = self.clock.now();
+        let is_sent = self.check_destination(&to) && self.streams.send(to, packet, purpose, now);
+        is_sent.then_some(id)
     }
 
     /// Sends the frame of an extension to a member, in a datagram of its own.
@@ -340,9 +343,12 @@ impl Outbox {
                 *out = packet;
                 return Some(Transmit { to: open.to, stream: Some(stream) });
             }
-            let unsent = self.streams.end(stream.id, env.now);
-            self.unsent_requests
-                .extend(unsent.filter(|it| it.purpose == Purpose::Request).map(|it| it.to));
+            // The packet could not be encrypted.
+            if let Some(unsent) = self.streams.end(stream.id, env.now)
+                && unsent.purpose == Purpose::Request
+            {
+                self.unsent_requests.push(unsent.to);
+            }
         }
         None
     }

@@ -40,8 +40,9 @@ impl Outbox {
         }
         let delivery = rule(message).delivery;
         let needs_stream = matches!(delivery, Delivery::Stream | Delivery::Request);
-        let has_conflict = needs_stream && self.open.has_user_events
-            || delivery == Delivery::Events && self.open.by_stream;
+        // User events must not share a packet that goes by stream, whichever comes first.
+        let has_conflict = (needs_stream && self.open.has_user_events)
+            || (delivery == Delivery::Events && self.open.by_stream);
         if self.open.to != Some(to) || self.open.stream_requested || has_conflict {
             self.flush();
             self.start_packet(to);

@@ -78,7 +78,8 @@ impl Client {
         }
         peer.open += 1;
         peer.bytes += payload.len();
-        let (id, deadline) = (self.next_id(to), cx.now() + timeout);
+        let id = self.next_id(to);
+        let deadline = cx.now() + timeout;
         self.bytes += payload.len();
         let request = Open::new(to, name, payload, deadline);
         let queue = match request.len() {
@@ -96,11 +97,15 @@ impl Client {
 
     fn next_id(&mut self, to: &MemberId) -> u64 {
         let next = &mut self.peers.entry(to.clone()).or_default().next_id;
-        if *next as u32 == 0 {
+        // The lower half counts. It is zero for a new member, and when its block is used up.
+        let needs_block = *next as u32 == 0;
+        if needs_block {
             *next = u64::from(self.next_block) << u32::BITS;
             self.next_block = self.next_block.wrapping_add(1);
         }
-        std::mem::replace(next, next.wrapping_add(1))
+        let id = *next;
+        *next = id.wrapping_add(1);
+        id
     }
 
     /// Sends the waiting requests to a member, as far as its window and the streams allow.
@@ -109,8 +114,10 @@ impl Client {
         // Small requests pass those that wait for a stream.
         let mut is_blocked = lane.waiting.each_ref().map(|_| false);
         while lane.window.len() < WINDOW {
-            let open = lane.waiting.iter().enumerate().filter(|(queue, _)| !is_blocked[*queue]);
-            let oldest = open.filter_map(|(queue, ids)| Some((*ids.front()?, queue))).min();
+            // IDs rise, so the lowest one at the front of a queue is the oldest request.
+            let unblocked =
+                lane.waiting.iter().enumerate().filter(|(queue, _)| !is_blocked[*queue]);
+            let oldest = unblocked.filter_map(|(queue, ids)| Some((*ids.front()?, queue))).min();
             let Some((id, queue)) = oldest else { break };
             if let Some(request) = self.open.get_mut(&id) {
                 let Some(next) = request.transmit(cx, id) else {
@@ -196,7 +203,8 @@ impl Client {
     /// Notes that the handler runs. A slow handler then delays no other request.
     pub(super) fn record_running(&mut self, cx: &mut Context<'_>, id: u64) {
         let Some(request) = self.open.get_mut(&id) else { return };
-        let (next, to) = (request.confirm(cx), request.to.clone());
+        let next = request.confirm(cx);
+        let to = request.to.clone();
         // Outside of the window, it has been confirmed already or waits for its next repetition.
         if self.leave_window(&to, id) {
             self.set_timer(cx, id, next);
@@ -223,6 +231,7 @@ impl Client {
             if deadline <= cx.now() {
                 self.end(cx, id, Some(Err(RequestError::TimedOut)));
             } else {
+                // The request waits for its turn again, and the loop below repeats it.
                 self.leave_window(&to, id);
                 self.set_timer(cx, id, deadline);
                 self.lanes.entry(to.clone()).or_default().waiting[0].push_back(id);

@@ -31,7 +31,8 @@ impl Delivery {
     /// Notes that a member may lack a result.
     pub(super) fn add(&mut self, cx: &mut Context<'_>, member: &MemberId) {
         self.members.insert(member.clone(), cx.now());
-        cx.wake_at(*self.next_round.get_or_insert(cx.now()));
+        let next_round = *self.next_round.get_or_insert(cx.now());
+        cx.wake_at(next_round);
     }
 
     /// Notes that a member has all of its results.

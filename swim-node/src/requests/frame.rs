@@ -45,8 +45,12 @@ impl<'a> Body<'a> {
     }
 
     fn failure_from_bytes(message: &'a [u8]) -> Self {
-        let start = message[..message.len().min(MAX_FAILURE_MESSAGE)].utf8_chunks().next();
-        start.map_or(Self::Result(Err(Decline::Failed)), |it| Self::Failure(it.valid()))
+        let cut = &message[..message.len().min(MAX_FAILURE_MESSAGE)];
+        // The cut may split a character, so only the valid start is kept.
+        match cut.utf8_chunks().next() {
+            Some(start) => Self::Failure(start.valid()),
+            None => Self::Result(Err(Decline::Failed)),
+        }
     }
 }
 
@@ -55,8 +59,11 @@ pub(super) fn encode(id: u64, body: Body<'_>) -> Vec<u8> {
 }
 
 pub(super) fn encode_after(prefix: &[u8], id: u64, body: Body<'_>) -> Vec<u8> {
-    let head =
-        |kind: u8, rest: &[&[u8]]| [&[prefix, &[kind], &id.to_be_bytes()], rest].concat().concat();
+    let head = |kind: u8, rest: &[&[u8]]| {
+        let header: &[&[u8]] = &[prefix, &[kind], &id.to_be_bytes()];
+        let fields = [header, rest].concat();
+        fields.concat()
+    };
     match body {
         Body::Request { need, timeout, name, payload } => {
             let millis = u32::try_from(timeout.as_micros().div_ceil(1_000)).unwrap_or(u32::MAX);

@@ -94,7 +94,8 @@ impl Open {
                     self.send(cx, id, need);
                 }
                 // A long copy may have arrived unnoticed, and the question is much quicker.
-                if self.parcel.has_arrived() || is_long && self.phase != Phase::Unsent {
+                let may_have_arrived = is_long && self.phase != Phase::Unsent;
+                if self.parcel.has_arrived() || may_have_arrived {
                     self.ask_for_result(cx, id, need);
                 }
             }
@@ -119,7 +120,8 @@ impl Open {
 
     /// Counts a transmission. Returns the time of the next one, if no confirmation arrives.
     fn schedule(&mut self, cx: &Context<'_>) -> Instant {
-        let (now, path) = (cx.now(), cx.path(&self.to));
+        let now = cx.now();
+        let path = cx.path(&self.to);
         let is_costly = path.is_costly(self.len());
         let time_left = self.deadline.saturating_duration_since(now);
         let first = if is_costly { STREAM_PAUSE } else { FIRST_RETRY };
@@ -128,8 +130,9 @@ impl Open {
             retry += path.delay().min(time_left / 4);
         }
         self.transmissions += 1;
-        self.next_if_confirmed =
-            now + retry.min(time_left.saturating_sub(RESERVE).max(QUICK_RETRY));
+        // Near the deadline, the next question must leave time to fetch a lost result.
+        let longest_wait = time_left.saturating_sub(RESERVE).max(QUICK_RETRY);
+        self.next_if_confirmed = now + retry.min(longest_wait);
         match self.phase {
             // The handler may be slow, and one lost confirmation must not cost the payload.
             Phase::Unsent if is_costly => self.phase = Phase::Running(SILENT_TRIES),

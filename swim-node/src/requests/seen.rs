@@ -18,6 +18,7 @@ impl SeenIds {
         if self.ranges.iter().any(|range| range.contains(&id)) {
             return false;
         }
+        // The ID is merged with the ranges that end just before it and start just after it.
         let before = self.ranges.iter().rposition(|range| range.end().checked_add(1) == Some(id));
         let start = before.and_then(|at| self.ranges.remove(at)).map_or(id, |it| *it.start());
         let after = self.ranges.iter().rposition(|range| range.start().checked_sub(1) == Some(id));

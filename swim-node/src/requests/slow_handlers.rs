@@ -36,9 +36,9 @@ impl Estimate {
     /// Returns true if a member with `own` running requests is to send a further one.
     pub(super) fn has_room(self, own: usize, request_bytes: usize, is_by_datagram: bool) -> bool {
         let answer_bytes = own * self.answer_len;
-        own > MIN_EARLY
-            && request_bytes + answer_bytes <= MAX_BYTES
-            && (answer_bytes <= MAX_DATAGRAM_BYTES || !is_by_datagram)
+        let fits_memory = request_bytes + answer_bytes <= MAX_BYTES;
+        let fits_path = !is_by_datagram || answer_bytes <= MAX_DATAGRAM_BYTES;
+        own > MIN_EARLY && fits_memory && fits_path
     }
 
     /// Returns the bytes up to which the answers to early requests stay within those limits.

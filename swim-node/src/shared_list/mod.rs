@@ -122,7 +122,10 @@ impl<T: Clone> SharedList<T> {
     pub fn range(&self, start: Position, end: Position) -> impl Iterator<Item = &T> + Clone {
         let mut at = start;
         let next_items = move || {
-            let items = self.chunk(at).filter(|_| at < end)?;
+            if at >= end {
+                return None;
+            }
+            let items = self.chunk(at)?;
             let from = at.item;
             at = self.after_chunk(at);
             Some(if at > end { &items[from..end.item] } else { &items[from..] })
@@ -136,6 +139,7 @@ impl<T: Clone> SharedList<T> {
         if groups.is_empty() {
             *groups = vec![Arc::new(vec![Arc::default()])];
         } else if at.group == groups.len() {
+            // The end of the list is the end of its last chunk.
             let chunks = &groups[at.group - 1];
             let chunk = chunks.len() - 1;
             at = Position { group: at.group - 1, chunk, item: chunks[chunk].len() };

@@ -78,6 +78,7 @@ impl Signatures {
             Some(replaced) => self.bytes -= replaced.len(),
             None => order.push_back(subject),
         }
+        // The limit of bytes drops only events, and leaves as many of them as there can be answers.
         while (order.len() > max || (self.bytes > MAX_ALL_BYTES && order.len() > MAX_ANSWERS))
             && let Some(oldest) = order.pop_front()
         {

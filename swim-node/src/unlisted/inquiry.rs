@@ -74,16 +74,18 @@ fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
     let unlisted = cx.unlisted();
     let item = |fate, since| Some(Item { fate, age: cx.now() - since, ..asked });
     if let Some(member) = cx.record(asked.name).filter(|it| it.state != MemberState::Left) {
-        return item(Fate::Failed, member.last_update).filter(|_| !member.state.is_live());
+        return if member.state.is_live() { None } else { item(Fate::Failed, member.last_update) };
     }
     let Some(entry) = unlisted.table.get(asked.name) else {
         let is_gone = asked.fate == Fate::Awaited && unlisted.is_unknown_gone(cx.now());
-        return item(Fate::Left, cx.now()).filter(|_| is_gone);
+        return if is_gone { item(Fate::Left, cx.now()) } else { None };
     };
-    // Even after an older step, this node would have seen the member's return, unless it has
-    // restarted since.
-    let is_current = cx.now() - entry.since < asked.age
-        || asked.fate != Fate::Failed && entry.since > unlisted.started;
+    // The member may have come back since this entry was made. It has not if the entry is newer
+    // than the asker's knowledge. This node would also have seen a return, unless it has restarted
+    // since.
+    let is_newer = cx.now() - entry.since < asked.age;
+    let would_have_seen_return = asked.fate != Fate::Failed && entry.since > unlisted.started;
+    let is_current = is_newer || would_have_seen_return;
     match entry.fate {
         Fate::Failed => item(Fate::Failed, entry.since),
         Fate::Removed if is_current => item(Fate::Removed, entry.since),
@@ -110,7 +112,10 @@ fn can_confirm(cx: &Context<'_>, question: &[u8]) -> bool {
     let is_established = own.joined.is_some_and(|since| cx.now() - since >= cx.return_time());
     // A stored death says nothing about a member that the asker has seen since.
     let is_explained = |asked: Item<'_>| report(cx, asked).is_some_and(|it| it.age < asked.age);
-    own.is_confirmed || !own.is_starting() && (is_established || asked.all(is_explained))
+    if own.is_confirmed {
+        return true;
+    }
+    !own.is_starting() && (is_established || asked.all(is_explained))
 }
 
 fn push_item(frame: &mut Vec<u8>, Item { name, fate, age }: Item<'_>) {
@@ -141,9 +146,11 @@ fn has_questions(cx: &Context<'_>) -> bool {
 
 /// Asks a peer whether members in the protocol's table have left, from a random one on.
 fn ask_about_listed(cx: &mut Context<'_>, peer: &MemberId) {
-    let (random, room) = (cx.random() as usize, cx.max_datagram_frame());
+    let random = cx.random() as usize;
+    let room = cx.max_datagram_frame();
     let room = if missed_leaves::is_urgent(cx) { room } else { room.min(SHORT_QUESTION) };
-    let (names, mut frame) = (missed_leaves::candidates(cx), vec![QUESTION]);
+    let names = missed_leaves::candidates(cx);
+    let mut frame = vec![QUESTION];
     let (before, after) = names.split_at(random % names.len().max(1));
     for name in after.iter().chain(before) {
         let len = frame.len();
@@ -161,28 +168,37 @@ fn ask_about_listed(cx: &mut Context<'_>, peer: &MemberId) {
 impl Inquiry {
     /// Asks a peer about the next members in turn.
     fn ask(&mut self, cx: &mut Context<'_>, peer: &MemberId) {
-        let (is_urgent, room) = (cx.unlisted().has_awaited(), cx.max_datagram_frame());
-        let (mut frame, mut last) = (vec![QUESTION], "");
-        let mut entries = cx.unlisted().table.after(&self.asked_until).filter(|(_, entry)| {
-            entry.fate == Fate::Awaited
-                || !is_urgent && matches!(entry.fate, Fate::Missing | Fate::Failed)
-        });
-        let is_complete = entries.all(|(name, entry)| {
+        let is_urgent = cx.unlisted().has_awaited();
+        let room = cx.max_datagram_frame();
+        // While members are awaited, the question names only those.
+        let is_wanted = |fate| match fate {
+            Fate::Awaited => true,
+            Fate::Missing | Fate::Failed => !is_urgent,
+            Fate::Expired | Fate::Left | Fate::Removed => false,
+        };
+        let mut frame = vec![QUESTION];
+        let mut last = "";
+        let mut is_complete = true;
+        let entries = cx.unlisted().table.after(&self.asked_until);
+        for (name, entry) in entries.filter(|(_, entry)| is_wanted(entry.fate)) {
             let len = frame.len();
-            // The death is no measure: after an outage, this node's verdict follows the removal.
+            // After an outage, this node's verdict may be later than the member's removal. So the
+            // age counts from the member's last return, and not from its death.
             let returned = cx.unlisted().failed.get(name).and_then(MemberView::last_return);
             let age = cx.now() - returned.unwrap_or(entry.since);
             push_item(&mut frame, Item { name, fate: entry.fate, age });
-            if frame.len() > room && len > 1 {
+            let overflows = frame.len() > room && len > 1;
+            if overflows {
                 frame.truncate(len);
-                return false;
+            } else {
+                last = name;
             }
-            last = name;
-            is_urgent || frame.len() < SHORT_QUESTION
-        });
-        let last = if is_complete { String::new() } else { last.to_owned() };
-        drop(entries);
-        self.asked_until = last;
+            if overflows || (!is_urgent && frame.len() >= SHORT_QUESTION) {
+                is_complete = false;
+                break;
+            }
+        }
+        self.asked_until = if is_complete { String::new() } else { last.to_owned() };
         if frame.len() > 1 {
             // The next question repeats a lost one.
             let _ = cx.deliver(peer, &frame, Need::BestEffort);
@@ -263,7 +279,8 @@ impl Extension for Inquiry {
 
     fn on_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
         let has_listed = missed_leaves::has_questions(cx);
-        if !has_questions(cx) && !has_listed || cx.members().live_count() <= 1 {
+        let has_any_question = has_listed || has_questions(cx);
+        if !has_any_question || cx.members().live_count() <= 1 {
             return None;
         }
         if let Some(peer) = cx.sample_peer() {

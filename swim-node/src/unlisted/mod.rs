@@ -109,7 +109,8 @@ impl Unlisted {
 
     /// Adds the members from before the restart, and begins to wait for them.
     pub(crate) fn restore(&mut self, stored: &Stored, allowed: &Allowed, pause: Duration) {
-        (self.has_changed, self.epoch) = (true, stored.epoch);
+        self.has_changed = true;
+        self.epoch = stored.epoch;
         for (name, place) in &stored.members {
             let (since, time) = place.changed(&self.clock);
             let fate = match place.standing {
@@ -172,6 +173,7 @@ impl Unlisted {
             let since = self.clock.now();
             self.put(name, Entry { address, fate: Fate::Left, since, incarnation });
         } else if event.kind != EventKind::Forgotten {
+            // The protocol lists the member, so it needs no entry.
             if self.table.remove(name).is_some() {
                 self.has_changed |= self.failed.remove(name);
             }
@@ -185,8 +187,11 @@ impl Unlisted {
     /// Notes that an expected member has failed, left or was removed, `age` ago. Returns false for
     /// any other member.
     pub(crate) fn resolve(&mut self, name: &str, fate: Fate, age: Duration) -> bool {
-        let entry = self.table.get(name).filter(|it| it.fate.is_expected());
-        entry.inspect(|it| self.set(name, it.address, fate, age, it.incarnation)).is_some()
+        let Some(entry) = self.table.get(name).filter(|it| it.fate.is_expected()) else {
+            return false;
+        };
+        self.set(name, entry.address, fate, age, entry.incarnation);
+        true
     }
 
     /// Notes that an expected member has left at this incarnation. A later failure stays, unless an
@@ -255,8 +260,8 @@ impl Unlisted {
     pub(crate) fn follow_start(&mut self, is_ready: bool, is_in_touch: bool, now: Instant) {
         self.joined = is_ready.then(|| self.joined.unwrap_or(now));
         // A node that was cut off before its restart has given up the others in error.
-        let lacks_members = self.has_awaited()
-            || !is_in_touch && (self.has_unseen() || self.table.count(Fate::Failed) > 0);
+        let has_given_up_members = self.has_unseen() || self.table.count(Fate::Failed) > 0;
+        let lacks_members = self.has_awaited() || (!is_in_touch && has_given_up_members);
         let is_over = |wait: &mut Wait| {
             wait.set_contact(is_ready && is_in_touch, now);
             is_ready && (!lacks_members || wait.end() <= now)
@@ -298,7 +303,9 @@ impl Unlisted {
 
     #[inline]
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        self.wait.as_ref().filter(|_| self.joined.is_some()).map(Wait::next_timeout)
+        let wait = self.wait.as_ref()?;
+        // The wait of a node that has not joined has no end.
+        self.joined.is_some().then(|| wait.next_timeout())
     }
 }
 

@@ -85,8 +85,10 @@ impl Wait {
         }
     }
 
+    /// Returns the time of the last attempt, unless that was made already.
     fn open_attempt(&self) -> Option<Instant> {
-        Some(self.planned_end() - ANSWER_TIME).filter(|due| self.last_attempt < *due)
+        let due = self.planned_end() - ANSWER_TIME;
+        (self.last_attempt < due).then_some(due)
     }
 
     /// Returns true if the last attempt is due, once.

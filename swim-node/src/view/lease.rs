@@ -43,15 +43,19 @@ impl Lease {
         // Read before `starts`, because the node sets that first when it wakes up.
         let last_input = self.shared.clock.now();
         let starts = *self.shared.starts.lock().unwrap_or_else(PoisonError::into_inner);
-        starts.is_some_and(|starts| starts <= now.max(last_input))
-            && now.saturating_duration_since(last_input) <= self.shared.max_gap
-            && self.replaced.get().is_none_or(|&at| now < at + REPLACED_GRACE)
+        let has_started = starts.is_some_and(|starts| starts <= now.max(last_input));
+        let is_running = now.saturating_duration_since(last_input) <= self.shared.max_gap;
+        let is_recent = self.replaced.get().is_none_or(|&at| now < at + REPLACED_GRACE);
+        has_started && is_running && is_recent
     }
 
     /// Lets the earlier snapshots expire.
     pub(super) fn renew(&mut self, now: Instant) {
-        if Arc::strong_count(&self.replaced) > 1 {
-            std::mem::take(&mut self.replaced).get_or_init(|| now);
+        let has_earlier_snapshots = Arc::strong_count(&self.replaced) > 1;
+        if has_earlier_snapshots {
+            // They keep the old cell, which gets the time. This snapshot gets an empty one.
+            let old_cell = std::mem::take(&mut self.replaced);
+            old_cell.get_or_init(|| now);
         }
     }
 

@@ -194,6 +194,7 @@ impl MemberView {
         let has_restarted = has_restarted(self.incarnation, member.incarnation);
         self.presence.record_change(member.last_update, [self.state, member.state], has_restarted);
         if has_new_term {
+            // A new term interrupts the time of being live, as a restart does.
             self.presence.record_change(member.last_update, [member.state; 2], true);
         }
         if has_restarted {
@@ -253,7 +254,12 @@ impl MemberView {
     /// Returns when the member last joined, restarted or refuted, if this node has seen that.
     pub(crate) fn last_return(&self) -> Option<Instant> {
         let seen = self.presence.observed()?;
-        let joined = if self.state.is_live() { seen.live_since } else { seen.former().last()?[0] };
+        let joined = if self.state.is_live() {
+            seen.live_since
+        } else {
+            let [start, _end] = *seen.former().last()?;
+            start
+        };
         self.recovered().max(Some(joined))
     }
 }

@@ -125,7 +125,7 @@ impl Path {
             self.record_loss(WORST_PROBE, now);
         }
         let has_losses = self.score > 0 || self.is_bad;
-        self.unanswered.is_some() || has_losses && now < self.expires
+        self.unanswered.is_some() || (has_losses && now < self.expires)
     }
 
     fn looks_bad(&self) -> bool {
@@ -210,7 +210,9 @@ impl Outliers {
         }
         if let Some(path) = self.paths.get_mut(member) {
             let was_relayed = matches!(path.unanswered, Some(Unanswered::Relayed(_)));
-            if answer != ProbeAnswer::Late || was_relayed || !self.pings_can_wait {
+            // A ping that has waited for a handshake is answered late after a real loss too.
+            let is_ambiguous = answer == ProbeAnswer::Late && self.pings_can_wait && !was_relayed;
+            if !is_ambiguous {
                 path.record_answer(answer, now);
             }
         } else if shows_loss {
@@ -298,7 +300,8 @@ impl Outliers {
 
         let is_flapping = |name: &&String| deaths.get(*name).is_some_and(|it| it.is_flapping(now));
         let flapping = || deaths.keys().filter(is_flapping);
-        // A loss of this node's own spoils the paths one by one, so those on the way count too.
+        // If this node loses packets itself, the paths turn bad one by one. So those that only
+        // begin to look bad count too.
         let count_looking_bad = || {
             let bad = paths.iter().filter(|(_, it)| it.looks_bad() || it.impairment().is_some());
             let not_flapping = bad.map(|(name, _)| name).filter(|name| !is_flapping(name));
@@ -311,7 +314,9 @@ impl Outliers {
         }
         let mut impaired = BTreeMap::new();
         for (name, path) in paths.iter() {
-            impaired.extend(path.impairment().map(|impairment| (name.clone(), impairment)));
+            if let Some(impairment) = path.impairment() {
+                impaired.insert(name.clone(), impairment);
+            }
         }
         impaired.extend(flapping().map(|name| (name.clone(), Impairment::Flapping)));
         impaired

@@ -132,8 +132,9 @@ impl OwnDeath {
     /// announcement costs a message to all. So the reports of one probe interval count once.
     #[inline]
     pub(super) fn take_step_back(&mut self, now: Instant) -> bool {
-        let is_due = std::mem::take(&mut self.must_step_back)
-            && self.stepped_back.is_none_or(|at| now >= at + self.interval);
+        let is_repeated = |at: Instant| now < at + self.interval;
+        let is_due = self.must_step_back && !self.stepped_back.is_some_and(is_repeated);
+        self.must_step_back = false;
         if is_due {
             self.stepped_back = Some(now);
         }
@@ -143,11 +144,14 @@ impl OwnDeath {
     /// Follows a change of the members.
     pub(super) fn update(&mut self, members: &Members, now: Instant) {
         let dead = members.count(MemberState::Dead);
-        self.has_minority_verdict &= self.was_cut_off(now);
+        if !self.was_cut_off(now) {
+            self.has_minority_verdict = false;
+        }
         self.earlier_dead = self.earlier_dead.min(dead);
         let known = members.live_count() + dead - self.earlier_dead;
         let is_minority = 2 * members.count(MemberState::Alive) <= known;
-        if !is_minority && members.count(MemberState::Suspect) == 0 {
+        let is_trouble_over = !is_minority && members.count(MemberState::Suspect) == 0;
+        if is_trouble_over {
             self.earlier_dead = dead;
         }
         if self.is_lasting_minority(now) {

@@ -87,6 +87,7 @@ impl Presence {
         }
         if old.is_live() {
             let former = &mut this.interruptions.get_or_insert_default().former;
+            // A time of being live ends. The oldest one makes room for it.
             former.drain(..former.len().saturating_sub(MAX_FORMER - 1));
             former.push([this.live_since, now]);
         }

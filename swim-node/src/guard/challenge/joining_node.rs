@@ -49,7 +49,8 @@ impl Check {
             return (None, Some(end));
         }
         self.pings += 1;
-        (Some(self.pings), Some(PINGS.get(self.pings).map_or(end, |after| self.started + *after)))
+        let next_ping = PINGS.get(self.pings).map(|after| self.started + *after);
+        (Some(self.pings), Some(next_ping.unwrap_or(end)))
     }
 
     /// Handles an ack of the joining node, or of another member at its address.

@@ -91,10 +91,8 @@ impl Joiner {
     #[inline]
     pub(crate) fn handle_probe(&mut self, env: &mut Env, name: &str) {
         self.reachability.handle_ping(env, name);
-        if self.is_in_first_join()
-            && self.rejection(env).is_some()
-            && !self.acceptance.has_prober(name, env.now)
-        {
+        let is_join_rejected = self.is_in_first_join() && self.rejection(env).is_some();
+        if is_join_rejected && !self.acceptance.has_prober(name, env.now) {
             self.reachability.hasten(env.now);
             self.send_requests(env, None);
         }
@@ -109,7 +107,7 @@ impl Joiner {
     /// Returns true if the cluster rejects this node, although the node lists members. A restarted
     /// one can learn of its former members without any answer to its join.
     pub(crate) fn is_outside(&self, env: &Env) -> bool {
-        self.acceptance.is_outside() || !env.is_single_node() && self.rejection(env).is_some()
+        self.acceptance.is_outside() || (!env.is_single_node() && self.rejection(env).is_some())
     }
 
     /// Returns why this node is no part of its cluster, if that is because of a rejection.
@@ -181,7 +179,8 @@ fn is_missed(env: &Env, address: &SocketAddr) -> bool {
 
 /// Returns the other Alive members. O(n).
 fn alive(members: &Members) -> Vec<Candidate> {
-    let (own, mut found) = (members.views().local().name(), Vec::new());
+    let own = members.views().local().name();
+    let mut found = Vec::new();
     for member in members.views().live() {
         if member.state() == MemberState::Alive && member.name() != own {
             let name = Some(NameHash::of(member.name()));

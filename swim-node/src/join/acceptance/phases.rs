@@ -158,12 +158,14 @@ impl Acceptance {
     /// Notes that a suspected or dead member is back, and that `alive` of `all` were not silent. A
     /// node that was cut off with a group notices its absence only in this way.
     pub(crate) fn handle_return(&mut self, alive: usize, all: usize, now: Instant) {
-        if 3 * alive < 2 * all {
+        let has_lost_a_third = 3 * alive < 2 * all;
+        if has_lost_a_third {
             self.recount_probes(now);
         }
     }
 
-    /// Notes the end of a time in which members may have given this node's place or name away.
+    /// Starts a new count of the members that probe this node. Call it after a gap, in which they
+    /// may have given its place or name away.
     pub(crate) fn recount_probes(&mut self, now: Instant) {
         // Frequent short absences must not put the check off without end.
         let is_counting = matches!(self.phase, Phase::Returned) && now < self.end_of_count();
@@ -172,7 +174,7 @@ impl Acceptance {
         }
         // Old probes may still wait in the socket.
         self.since = now + self.period;
-        (self.pause, self.next_poll) = (0, now);
+        self.end_pause(now);
         if self.poll().is_none() {
             self.phase = Phase::Returned;
             self.next_check = self.end_of_count();
@@ -183,9 +185,14 @@ impl Acceptance {
     /// the two the members list now.
     pub(crate) fn handle_name_conflict(&mut self, now: Instant) {
         if self.poll().is_none() {
+            // The new window begins in the past, so that a poll follows after `GRACE` periods
+            // without probes.
             let start = now.checked_sub(self.period * (WINDOW - GRACE)).unwrap_or(now);
-            (self.phase, self.since, self.probers) = (Phase::Listed, start, Probers::new(start));
-            (self.pause, self.next_poll, self.next_check) = (0, now, now);
+            self.phase = Phase::Listed;
+            self.since = start;
+            self.probers = Probers::new(start);
+            self.next_check = now;
+            self.end_pause(now);
         }
     }
 
@@ -229,7 +236,7 @@ impl Acceptance {
         find: &mut dyn FnMut(Group) -> Vec<Candidate>,
         now: Instant,
     ) -> Vec<Question> {
-        let was = (self.is_outside(), self.is_disputed());
+        let standing_before = (self.is_outside(), self.is_disputed());
         self.phase = match std::mem::replace(&mut self.phase, Phase::Listed) {
             Phase::Listed | Phase::Returned if !facts.may_ask => {
                 self.since = now;
@@ -238,6 +245,7 @@ impl Acceptance {
             }
             Phase::Returned if now < self.end_of_count() => Phase::Returned,
             Phase::Returned => {
+                // A single member that does not probe this node is no reason to ask.
                 let needed = facts.others.saturating_sub(1).clamp(1, MAX_PROBERS);
                 self.start_poll(self.recent_probers(now).count() < needed, find, now)
             }
@@ -257,13 +265,19 @@ impl Acceptance {
             }
             Phase::Outside(poll, _) => self.continue_poll(poll, true, facts, find, now),
         };
-        if was != (self.is_outside(), self.is_disputed()) {
+        if standing_before != (self.is_outside(), self.is_disputed()) {
             self.log_phase();
         }
         let questions = self.poll_mut().map(|it| it.take_questions(now)).unwrap_or_default();
         let next = now + self.period;
         self.next_check = self.poll().and_then(Poll::next_timeout).map_or(next, |at| at.min(next));
         questions
+    }
+
+    /// Lets the next poll start without a delay.
+    fn end_pause(&mut self, now: Instant) {
+        self.pause = 0;
+        self.next_poll = now;
     }
 
     fn end_of_count(&self) -> Instant {
@@ -289,8 +303,9 @@ impl Acceptance {
         } else {
             2
         };
-        if self.recent_probers(now).nth(needed - 1).is_some() {
-            (self.pause, self.next_poll) = (0, now);
+        let has_enough_probers = self.recent_probers(now).nth(needed - 1).is_some();
+        if has_enough_probers {
+            self.end_pause(now);
             return false;
         }
         now >= self.since + window && now >= self.next_poll
@@ -360,13 +375,17 @@ impl Acceptance {
     ) -> Phase {
         poll.expire(self.period * REJECTION_LIFETIME, now);
         self.add_answering(&mut poll, find, now);
-        let (rejections, is_over) = (poll.rejections(), poll.next_timeout().is_none());
+        let rejections = poll.rejections();
+        let is_over = poll.next_timeout().is_none();
         let Some(why) = rejections.first().map(|it| it.why.clone()) else {
             return if is_over { self.end_poll(&poll, now) } else { Phase::Asking(poll) };
         };
-        // Another cluster may have the same names.
+        // A prober accepts this node, unless it has rejected it since. A foreign peer with the name
+        // of a prober is not that member.
         let accepts = |name: &NameHash| rejections.iter().all(|it| it.is_foreign || it.by != *name);
         let accepting = self.recent_probers(now).filter(accepts).count();
+        // One rejection usually shows a misconfigured peer. Several count if they are at least as
+        // many as the members that accept this node.
         let is_outside = match rejections.len() {
             _ if has_own_cluster(&rejections, accepting, facts) => false,
             // Members that this node adds or reaps meanwhile do not show that anybody accepts it.
@@ -448,7 +467,8 @@ fn has_own_cluster(rejections: &[&Rejection], accepting: usize, facts: Facts) ->
     let is_explained =
         |it: &Rejection| facts.is_at_limit && it.why.reason == UnreachedReason::TableFull;
     let rejecting = rejections.iter().filter(|it| !it.is_foreign || is_explained(it)).count();
-    // After a gap, the count of probers begins anew.
+    // After a gap, the count of probers begins at zero. Without a rejection that counts, the node
+    // still has its cluster.
     facts.others > 0 && !facts.is_cut_off && rejecting < accepting.max(1)
 }
 

@@ -96,7 +96,10 @@ impl Peer {
                 self.rejection = None;
                 Step::Answered
             }
-            Reply::Pending => Step::Due(now + PAUSES[usize::from(now >= self.started + PAUSES[0])]),
+            Reply::Pending => {
+                let is_first = now < self.started + PAUSES[0];
+                Step::Due(now + if is_first { PAUSES[0] } else { PAUSES[1] })
+            }
             // The peer has room, and the name is free. It may only lack the record of this node.
             Reply::Rejected(why) if why.reason == UnreachedReason::Rejected && !self.joins => {
                 self.joins = self.candidate.may_join;
@@ -164,14 +167,17 @@ impl Poll {
     /// Starts the next round with at most `size` of the peers that have rejected this node.
     pub(super) fn repeat(&mut self, size: usize, probers: usize, now: Instant) {
         self.peers.retain(|it| it.rejection.is_some());
+        // Silent peers are dropped first, and then foreign ones.
         self.peers.sort_by_key(|it| (it.step == Step::Silent, it.is_foreign()));
         self.peers.truncate(size);
         for peer in &mut self.peers {
             let reason = peer.rejection.as_ref().map(|it| it.why.reason);
             peer.joins = reason == Some(UnreachedReason::Rejected);
-            (peer.step, peer.started) = (Step::Due(now), now);
+            peer.step = Step::Due(now);
+            peer.started = now;
         }
-        (self.started, self.probers) = (now, probers);
+        self.started = now;
+        self.probers = probers;
     }
 
     /// Gives up the peers that are overdue, and the rejections that are older than `lifetime`.
@@ -243,7 +249,11 @@ impl Poll {
             Some(name) if peer.candidate.name.is_none_or(|it| it == name) => {
                 peer.handle_reply(reply.clone(), name, is_foreign, now);
             }
-            _ => (peer.step, peer.rejection) = (Step::Answered, None),
+            // Another agent has answered, so its reply does not count.
+            _ => {
+                peer.step = Step::Answered;
+                peer.rejection = None;
+            }
         }
     }
 

@@ -18,9 +18,11 @@ impl NameHash {
         };
         let (mut hash, mut rest) = (1, name.as_bytes());
         while let Some((word, tail)) = rest.split_first_chunk() {
-            (hash, rest) = (mix(hash, u64::from_le_bytes(*word)), tail);
+            hash = mix(hash, u64::from_le_bytes(*word));
+            rest = tail;
         }
-        Self(mix(hash, rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte))))
+        let last_word = rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
+        Self(mix(hash, last_word))
     }
 }
 
@@ -35,6 +37,7 @@ impl Probers {
 
     #[inline]
     pub(super) fn record(&mut self, name: NameHash, now: Instant) {
+        // The member moves to the front. A new one displaces the last.
         let place = self.0.iter().position(|(known, _)| *known == name);
         self.0.copy_within(..place.unwrap_or(MAX_PROBERS - 1), 1);
         self.0[0] = (name, now);

@@ -36,8 +36,8 @@ impl SeedJoin {
         if !self.addresses.is_target(&to) {
             return;
         }
-        let is_returned = "it leads back to this agent".into();
-        self.note_failure(to, if is_own { &is_returned } else { why });
+        let leads_back = "it leads back to this agent".into();
+        self.note_failure(to, if is_own { &leads_back } else { why });
         if kind != FailureKind::Shortage {
             self.addresses.hasten_fallback(now);
         }
@@ -50,7 +50,8 @@ impl SeedJoin {
     /// not asked for the reason closes the stream without an answer.
     pub(in crate::join) fn may_be_rejection(&self, kind: FailureKind, why: &NoAnswer) -> bool {
         let is_closed = kind == FailureKind::Unanswered && why.kind.is_none();
-        kind == FailureKind::Rejected || is_closed && self.returned_requests == 0
+        let may_be_own_request = self.returned_requests > 0;
+        kind == FailureKind::Rejected || (is_closed && !may_be_own_request)
     }
 
     /// Handles a request that waits for a stream. This node starts no cluster before each seed has

@@ -94,6 +94,7 @@ impl LookupSchedule {
 
     pub(super) fn handle_join(&mut self, usual_pause: Duration) {
         self.pause = LOOKUP_PAUSES[0];
+        // A lookup by multicast costs too much for an early one.
         self.has_just_joined = usual_pause <= LOOKUP_IN_CLUSTER;
     }
 

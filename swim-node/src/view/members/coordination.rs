@@ -65,13 +65,19 @@ impl Members {
     /// when the lead passes on. All members must use the same `stable_for` and `expected`. See
     /// [`coordination`](swim_core::coordination).
     pub fn is_leader(&self, stable_for: Duration, expected: usize) -> bool {
-        self.lease.as_ref().is_none_or(Lease::is_valid)
-            && self.find_leader(stable_for).is_some_and(|leader| leader.name == self.local)
-            && self.side_with(self.fewest_live(stable_for)).has_quorum(expected)
-            && (!self.is_successor(stable_for)
-                || self.side_with(self.count(MemberState::Alive)).has_quorum(expected))
-            && !self.awaits_verdicts(stable_for)
-            && !self.doubts_own_verdict(stable_for)
+        let is_current = self.lease.as_ref().is_none_or(Lease::is_valid);
+        let is_first = is_current
+            && self.find_leader(stable_for).is_some_and(|leader| leader.name == self.local);
+        if !is_first || !self.side_with(self.fewest_live(stable_for)).has_quorum(expected) {
+            return false;
+        }
+        // A node that takes over from a dead member needs its quorum without the suspects.
+        if self.is_successor(stable_for)
+            && !self.side_with(self.count(MemberState::Alive)).has_quorum(expected)
+        {
+            return false;
+        }
+        !self.awaits_verdicts(stable_for) && !self.doubts_own_verdict(stable_for)
     }
 
     /// Returns true if this node has just become the successor, among several deaths.
@@ -90,10 +96,10 @@ impl Members {
     /// Returns the lowest number of members that were live at once, within this time until now.
     fn fewest_live(&self, within: Duration) -> usize {
         let now = self.lease.as_ref().map(Lease::now);
-        // A leader's watch asks ten times a second.
-        if now
-            .zip(self.last_turnover)
-            .is_some_and(|(now, at)| now.saturating_duration_since(at) >= within)
+        // A leader's watch asks ten times a second, so a cluster without changes skips the walk.
+        if let Some(now) = now
+            && let Some(last_turnover) = self.last_turnover
+            && now.saturating_duration_since(last_turnover) >= within
         {
             return self.live_count();
         }
@@ -102,18 +108,24 @@ impl Members {
         for member in self.views().iter() {
             let live = member.state.is_live();
             let Some((observed, now)) = member.presence.observed().zip(now) else {
-                changes.extend(live.then(|| (member.live_for(), 1)));
+                // A snapshot without a running node has no history.
+                if live {
+                    changes.push((member.live_for(), 1));
+                }
                 continue;
             };
             let age = |at| now.saturating_duration_since(at);
-            changes.extend(live.then(|| (age(observed.live_since), 1)));
+            if live {
+                changes.push((age(observed.live_since), 1));
+            }
             for &[start, end] in observed.former() {
                 changes.extend([(age(start), 1), (age(end), -1)]);
             }
         }
         let (mut recent, old): (Vec<_>, Vec<_>) =
             changes.iter().partition(|(age, _)| *age < within);
-        // The oldest first, and a return before an end at the same time.
+        // The old changes give the count at the start of the time. The recent ones are replayed,
+        // the oldest first, and a return before an end at the same time.
         recent.sort_unstable_by_key(|&change| Reverse(change));
         let mut count: isize = old.iter().map(|(_, change): &(Duration, isize)| change).sum();
         let mut fewest = count;

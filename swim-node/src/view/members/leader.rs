@@ -36,7 +36,8 @@ impl Members {
             let Some(back_for) = member.since_standby().filter(|it| *it < stable_for) else {
                 return true;
             };
-            // The member that is back for longest never waits, so some member leads.
+            // This member's standby has just ended. Its wait grows with the head start of the
+            // candidate that is back for longest. That one never waits, so some member leads.
             let longest = longest.get_or_insert_with(|| self.longest_without_standby(stable_for));
             let gap = longest.saturating_sub(back_for + TIE);
             back_for >= gap.saturating_mul(WAIT_PER_GAP)
@@ -54,10 +55,11 @@ impl Members {
 
     /// An isolated node may declare nobody dead, so the others would stay its leaders for good.
     fn is_last_survivor(&self, stable_for: Duration) -> bool {
-        self.own_isolation.zip(self.lease.as_ref()).is_some_and(|(silence, lease)| {
-            let lasted = lease.now().saturating_duration_since(silence.noticed);
-            lasted >= silence.tolerated_pause.saturating_add(stable_for)
-        })
+        let (Some(isolation), Some(lease)) = (self.own_isolation, &self.lease) else {
+            return false;
+        };
+        let lasted = lease.now().saturating_duration_since(isolation.noticed);
+        lasted >= isolation.tolerated_pause.saturating_add(stable_for)
     }
 
     /// Returns true during a short isolation in which this node has declared an earlier member dead.

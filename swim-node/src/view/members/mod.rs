@@ -295,13 +295,16 @@ impl Members {
     }
 
     pub(super) fn set_unlisted(&mut self, failed: FailedList, awaits_members: bool) {
-        (self.failed, self.awaits_members) = (failed, awaits_members);
+        self.failed = failed;
+        self.awaits_members = awaits_members;
     }
 
     /// Replaces the impairments. Returns whether they have changed.
     pub(super) fn set_impairments(&mut self, impairments: BTreeMap<String, Impairment>) -> bool {
         let impairments = (!impairments.is_empty()).then(|| Arc::new(impairments));
-        std::mem::replace(&mut self.impairments, impairments) != self.impairments
+        let has_changed = impairments != self.impairments;
+        self.impairments = impairments;
+        has_changed
     }
 
     /// Notes that this node has stopped.
