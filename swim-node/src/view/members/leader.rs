@@ -15,7 +15,7 @@ const WAIT_PER_GAP: u32 = 10;
 
 /// The present isolation of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::view) struct Silence {
+pub(in crate::view) struct OwnIsolation {
     /// When the node has noticed it.
     pub(in crate::view) noticed: Instant,
     pub(in crate::view) tolerated_pause: Duration,
@@ -36,7 +36,8 @@ impl Members {
             let Some(back_for) = member.since_standby().filter(|it| *it < stable_for) else {
                 return true;
             };
-            // The member that is back for longest never waits, so some member leads.
+            // This member's standby has just ended. Its wait grows with the head start of the
+            // candidate that is back for longest. That one never waits, so some member leads.
             let longest = longest.get_or_insert_with(|| self.longest_without_standby(stable_for));
             let gap = longest.saturating_sub(back_for + TIE);
             back_for >= gap.saturating_mul(WAIT_PER_GAP)
@@ -54,16 +55,17 @@ impl Members {
 
     /// An isolated node may declare nobody dead, so the others would stay its leaders for good.
     fn is_last_survivor(&self, stable_for: Duration) -> bool {
-        self.silence.zip(self.lease.as_ref()).is_some_and(|(silence, lease)| {
-            let lasted = lease.now().saturating_duration_since(silence.noticed);
-            lasted >= silence.tolerated_pause.saturating_add(stable_for)
-        })
+        let (Some(isolation), Some(lease)) = (self.own_isolation, &self.lease) else {
+            return false;
+        };
+        let lasted = lease.now().saturating_duration_since(isolation.noticed);
+        lasted >= isolation.tolerated_pause.saturating_add(stable_for)
     }
 
     /// Returns true during a short isolation in which this node has declared an earlier member dead.
     /// The fault may be its own, and that member may still lead.
     pub(super) fn doubts_own_verdict(&self, stable_for: Duration) -> bool {
-        let Some(Silence { noticed, .. }) = self.silence else { return false };
+        let Some(OwnIsolation { noticed, .. }) = self.own_isolation else { return false };
         let mut earlier = self.views().iter().take_while(|it| it.name < self.local);
         !self.is_last_survivor(stable_for)
             && earlier.any(|it| it.state == MemberState::Dead && it.changed_at() >= Some(noticed))
