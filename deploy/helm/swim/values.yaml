@@ -69,7 +69,7 @@ resources:
 podLabels: {}
 podAnnotations: {}
 # Both add to settings that meet the Pod Security level `restricted`. If your platform assigns the
-# IDs, as OpenShift does, set `podSecurityContext` to null, or each ID to "".
+# IDs, as OpenShift does, set each ID to "".
 podSecurityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
 securityContext: {}
 

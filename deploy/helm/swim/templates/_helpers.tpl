@@ -59,10 +59,10 @@ are repeated here. Otherwise a missing ID means that the user has removed it.
 
 {{/* Kubernetes refuses a request above the limit, so a lower limit lowers the default request. */}}
 {{- define "swim.resources" -}}
-{{- $resources := deepCopy .Values.resources }}
+{{- $resources := deepCopy (.Values.resources | default dict) }}
 {{- $request := dig "requests" "memory" "" $resources | toString }}
 {{- $limit := dig "limits" "memory" "" $resources | toString }}
-{{- if and (eq $request "32Mi") (regexMatch "^([12][0-9]|3[0-3])Mi?$" $limit) }}
+{{- if and (eq $request "32Mi") (regexMatch "^(([12][0-9]|3[01])Mi?|3[23]M)$" $limit) }}
 {{- $_ := set $resources.requests "memory" $limit }}
 {{- end }}
 {{- toYaml $resources }}
