@@ -25,6 +25,7 @@ fn words_of_serf_and_consul_are_translated() {
         ("info -rpc-addr=x", "use --http-addr"),
         ("leave web-1", "swim force-leave"),
         ("event -name=deploy", "give NAME without a flag"),
+        ("members -name=web-1", "--name '^REGEX$'"),
         ("query -node a q", "two dashes: --node"),
         ("keys -list", "use `swim keys list`"),
         ("keys -remove=x", "swim keys r"),

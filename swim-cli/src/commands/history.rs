@@ -33,7 +33,7 @@ pub(crate) fn lines(incident: &IncidentBody, agent: &str) -> String {
         time = output::printable(&incident.time),
         age = output::age_of_ms(incident.age_ms),
         kind = output::printable(&incident.kind),
-        name = output::shortened(&incident.name),
+        name = output::printable(&incident.name),
     );
     // Writing to a string cannot fail.
     if let Some(by) = &incident.by {

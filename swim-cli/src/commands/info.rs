@@ -134,9 +134,9 @@ fn missing_members(missing: &MissingBody) -> String {
     if missing.count == 0 {
         return "none".to_owned();
     }
-    let names: Vec<_> = missing.names.iter().map(|name| output::shortened(name)).collect();
-    let more = if missing.count > names.len() { ", ..." } else { "" };
-    format!("{}: {}{more}", missing.count, names.join(", "))
+    // `swim force-leave` needs the whole names.
+    let more = if missing.count > missing.names.len() { ", ..." } else { "" };
+    format!("{}: {}{more}", missing.count, output::names(&missing.names))
 }
 
 /// Lists the fields of the answer: label, key in JSON, and value.

@@ -29,8 +29,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
 }
 
 fn to_text(body: &RttBody) -> String {
-    let from = output::shortened(&body.from);
-    let to = output::shortened(&body.to);
+    let from = output::printable(&body.from);
+    let to = output::printable(&body.to);
     let RttBody { round_trip_ms, source, error_ms, .. } = body;
     let error = match error_ms {
         Some(error) => format!(", give or take {error:.2} ms"),

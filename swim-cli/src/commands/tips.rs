@@ -38,7 +38,7 @@ const TIPS: &[(&str, &str, &str)] = &[
     ("swim members", "-status", "use --state STATE; Serf's alive includes paused members, so write --state alive,suspect"),
     ("swim members", "leaving", "a member that leaves has the state 'left'"),
     ("swim members", "-tag -filter", "use --meta 'K=^REGEX$'; without ^ and $, a part of the value matches too"),
-    ("swim members", "-node -member", "use --name '^REGEX$'; without ^ and $, a part of the name matches too"),
+    ("swim members", "-name -node -member", "use --name '^REGEX$'; without ^ and $, a part of the name matches too"),
     ("swim members", "-detailed", "use --format json, or `swim info NAME` for one member"),
     ("swim members", ARGUMENT, "`swim info NAME` shows one member"),
     ("swim leave", ARGUMENT, "`swim force-leave NAME` removes another member"),
@@ -177,11 +177,15 @@ fn flag_tip(path: &str, command: &Command, flag: &str) -> Option<String> {
         let mut flags = command.get_arguments().filter_map(clap::Arg::get_long_and_visible_aliases);
         flags.any(|longs| longs.contains(&long))
     };
+    let tip = look_up(path, &format!("-{name}"));
     if has_flag(name) {
-        return Some(format!("flags begin with two dashes: --{name}"));
+        // The table may say how our flag of this name differs.
+        let long = format!("--{name}");
+        let difference = tip.filter(|tip| has_word(tip, &long));
+        return difference.or(Some(format!("flags begin with two dashes: {long}")));
     }
-    if let Some(tip) = look_up(path, &format!("-{name}")) {
-        return Some(tip);
+    if tip.is_some() {
+        return tip;
     }
     if name == "json" && has_flag("format") {
         return Some("use --format json".to_owned());

@@ -24,20 +24,18 @@ impl Length {
     }
 }
 
-/// Returns the whole table if it fits into the terminal, and otherwise the shortened one.
+/// Returns the shortened table for a pipe, or if only that one fits into the terminal.
 pub(crate) fn fitting(table: impl Fn(Length) -> String) -> String {
     let size = stdout().is_terminal().then(terminal::size).and_then(Result::ok);
     fitting_into(size.map(|(width, _)| width.into()), table)
 }
 
 fn fitting_into(width: Option<usize>, table: impl Fn(Length) -> String) -> String {
-    if let Some(width) = width {
-        let whole = table(Length::Whole);
-        if whole.lines().all(|line| Span::raw(line).width() <= width) {
-            return whole;
-        }
-    }
-    table(Length::Shortened)
+    let short = table(Length::Shortened);
+    let Some(width) = width else { return short };
+    let fits = |table: &str| table.lines().all(|line| Span::raw(line).width() <= width);
+    let whole = table(Length::Whole);
+    if fits(&short) && !fits(&whole) { short } else { whole }
 }
 
 #[cfg(test)]
@@ -50,6 +48,7 @@ mod tests {
         let shown = |width| fitting_into(width, |length| length.name(name));
         assert_eq!(shown(Some(name.len())), name);
         assert_eq!(shown(Some(name.len() - 1)), shortened(name));
+        assert_eq!(shown(Some(30)), name, "the line wraps anyway");
         assert_eq!(shown(None), shortened(name));
     }
 }

@@ -18,9 +18,12 @@ pub(crate) fn warn_of_stale(members: &[String]) {
 /// Warns that the output lacks these members, if there are any.
 pub(crate) fn warn_of_awaited(members: &[String]) {
     if !members.is_empty() {
-        let names = Vec::from_iter(members.iter().map(|it| output::shortened(it))).join(", ");
-        let more =
-            if members.len() == MAX_NAMES { ", and maybe more: see `swim info`" } else { "" };
+        let names = output::names(members);
+        let more = if members.len() == MAX_NAMES {
+            ", and maybe more: `swim info` counts them"
+        } else {
+            ""
+        };
         print_stderr(&format!("warning: the agent has restarted, and awaits {names}{more}"));
     }
 }

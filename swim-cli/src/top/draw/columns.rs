@@ -3,9 +3,10 @@
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Rect};
 use ratatui::style::{Modifier, Style};
-use ratatui::text::Span;
+use ratatui::text::{Line, Span};
 use ratatui::widgets::{Row, Table, TableState};
 
+use crate::top::draw::ellipsis::cut;
 use crate::top::draw::names;
 use crate::top::draw::theme::bold;
 use crate::top::state::TopState;
@@ -69,10 +70,11 @@ impl<const N: usize> Columns<N> {
             .column_spacing(SPACING as u16)
             .row_highlight_style(Style::new().add_modifier(Modifier::REVERSED));
         frame.render_stateful_widget(table, area, &mut TableState::new().with_selected(selected));
-        if total > rows.len()
-            && let Some(line) = area.rows().nth(1 + rows.len())
-        {
-            frame.render_widget(format!("({} of {total} rows)", rows.len()), line);
+        if total > rows.len() {
+            let count = Line::raw(format!(" ({} of {total} rows)", rows.len()));
+            // A table with a single row has no line for that, and gives up the end of its titles.
+            let line = area.rows().nth(1 + rows.len()).unwrap_or(area);
+            frame.render_widget(count.right_aligned(), line);
         }
     }
 
@@ -94,14 +96,4 @@ impl<const N: usize> Columns<N> {
         }
         widths
     }
-}
-
-/// Cuts the end of a text that is too wide, and marks that.
-fn cut(text: &str, width: usize) -> String {
-    if Span::raw(text).width() <= width {
-        return text.to_owned();
-    }
-    let mut start: String = text.chars().take(width).collect();
-    while Span::raw(start.as_str()).width() >= width && start.pop().is_some() {}
-    start + "\u{2026}"
 }

@@ -11,6 +11,9 @@ use crate::output::{self, printable};
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::state::TopState;
 
+/// A narrower screen needs its lines for the members.
+const MIN_WIDTH_FOR_DETAILS: usize = 60;
+
 pub(super) fn header_lines(
     state: &TopState,
     theme: &Theme,
@@ -35,7 +38,7 @@ pub(super) fn header_lines(
         lines.extend(wrapped(&printable(why), theme.style("suspect"), width));
     }
     lines.push(counts_line(info, theme));
-    lines.push(agent_line(info, theme));
+    lines.extend(agent_lines(info, theme, width));
     lines.push(rates_line(state, info));
     lines
 }
@@ -105,8 +108,8 @@ fn counts_line(info: &InfoBody, theme: &Theme) -> Line<'static> {
 }
 
 /// Formats the name of the agent and its local health score, which describes only the agent.
-fn agent_line(info: &InfoBody, theme: &Theme) -> Line<'static> {
-    let cluster = output::shortened(&info.cluster);
+fn agent_lines(info: &InfoBody, theme: &Theme, width: usize) -> Vec<Line<'static>> {
+    let cluster = printable(&info.cluster);
     let uptime = output::age_of_ms(info.uptime_ms);
     let local_health = match info.local_health {
         0 => Span::raw("local health normal"),
@@ -114,12 +117,17 @@ fn agent_line(info: &InfoBody, theme: &Theme) -> Line<'static> {
             Span::styled(format!("local health degraded ({score} of 8)"), theme.style("suspect"))
         }
     };
-    Line::from(vec![
-        Span::raw("agent "),
-        Span::styled(output::shortened(&info.name), bold()),
-        Span::raw(format!("  cluster {cluster}  up {uptime}  ")),
-        local_health,
-    ])
+    let name = Span::styled(printable(&info.name).into_owned(), bold());
+    let mut line = Line::from(vec![Span::raw("agent "), name]);
+    let details =
+        Line::from(vec![format!("cluster {cluster}  up {uptime}  ").into(), local_health]);
+    // After a long name, the details get a line of their own.
+    if line.width() + 2 + details.width() > width && width >= MIN_WIDTH_FOR_DETAILS {
+        return vec![line, details];
+    }
+    line.push_span("  ");
+    line.extend(details);
+    vec![line]
 }
 
 /// Formats the growth of the agent's counters.

@@ -1,6 +1,7 @@
 //! Arranges the parts of `swim top` on a screen of any size.
 
 mod columns;
+mod ellipsis;
 mod header;
 mod names;
 mod panes;
@@ -19,13 +20,14 @@ use ratatui::widgets::{Paragraph, Wrap};
 
 use crate::output::printable;
 use crate::top::state::{Pane, TopState};
+use ellipsis::cut_line;
 use header::header_lines;
 use panes::{details_pane, events_pane, help_pane};
 use services::draw_services;
 use table::draw_table;
 pub(crate) use theme::Theme;
 
-/// Number of lines for events below the table, if the screen is high enough.
+/// Minimum number of lines for events below the table, if the screen is high enough.
 const EVENTS_HEIGHT: u16 = 6;
 /// Minimum height of a screen with events below the table.
 const MIN_HEIGHT_FOR_EVENTS: u16 = 20;
@@ -39,7 +41,12 @@ pub(crate) fn draw_screen(
 ) {
     let header = header_lines(state, theme, frame.area().width.into(), now);
     let events_height = match state.pane {
-        Pane::Members if frame.area().height >= MIN_HEIGHT_FOR_EVENTS => EVENTS_HEIGHT,
+        Pane::Members if frame.area().height >= MIN_HEIGHT_FOR_EVENTS => {
+            // The events also get the lines that they need and the tables leave empty.
+            let taken = header.len() + tables_height(state) + 1;
+            let spare = usize::from(frame.area().height).saturating_sub(taken);
+            EVENTS_HEIGHT.max(spare.min(1 + state.events.len()) as u16)
+        }
         _ => 0,
     };
     let [header_area, pane_area, events_area, footer_area] = Layout::vertical([
@@ -49,7 +56,7 @@ pub(crate) fn draw_screen(
         Constraint::Length(1),
     ])
     .areas(frame.area());
-    frame.render_widget(Paragraph::new(header), header_area);
+    draw_cut(frame, header_area, header);
     match state.pane.clone() {
         Pane::Members => draw_overview(frame, pane_area, state, theme),
         Pane::Services if state.services.counts().0 == 0 => {
@@ -64,9 +71,20 @@ pub(crate) fn draw_screen(
     }
     if events_height > 0 {
         let lines = events_pane(state, theme, usize::from(events_height) - 1);
-        frame.render_widget(Paragraph::new(lines), events_area);
+        draw_cut(frame, events_area, lines);
     }
-    frame.render_widget(Paragraph::new(footer_line(state)), footer_area);
+    draw_cut(frame, footer_area, vec![footer_line(state)]);
+}
+
+fn draw_cut(frame: &mut Frame<'_>, area: Rect, lines: Vec<Line<'static>>) {
+    let lines = lines.into_iter().map(|line| cut_line(line, area.width.into()));
+    frame.render_widget(Paragraph::new(Vec::from_iter(lines)), area);
+}
+
+/// Returns the lines for all members and instances. Each table has titles and an empty line.
+fn tables_height(state: &TopState) -> usize {
+    let counts = [state.member_counts(), state.services.counts()];
+    counts.iter().map(|&(all, shown)| if all > 0 { shown + 2 } else { 0 }).sum()
 }
 
 /// Draws the members, and below them the worst instances. Each table can have half of the lines,

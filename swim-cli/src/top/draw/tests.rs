@@ -94,14 +94,14 @@ fn small_screen_shows_names_and_states() {
     let expected = [
         "TROUBLE: 1 member dead, 1 member suspect",
         "2 alive  1 suspect  1 dead  0 left",
-        "agent n1  cluster swim  up 10s  local he",
-        "per s: out - (-)  in - (-)  probes - fai",
+        "agent n1  cluster swim  up 10s  local h\u{2026}",
+        "per s: out - (-)  in - (-)  probes - fa\u{2026}",
         "NAME  ADDRESS      STATE    SEEN  RTT",
         "n3    127.0.0.1:1  dead     2s    0.5 ms",
         "n2    127.0.0.1:1  suspect  1s    0.2 ms",
         "n1    127.0.0.1:1  alive    0s    0.0 ms",
         "web   127.0.0.1:1  alive    3s    0.8 ms",
-        "by state  ? help  q quit  / filter  s so",
+        "by state  ? help  q quit  / filter  s s\u{2026}",
     ];
     assert_eq!(screen(&mut state, (40, 10)), expected);
 }
@@ -180,7 +180,8 @@ fn ten_thousand_members_can_be_drawn() {
     state.on_action(Action::Move(Movement::End));
     let shown = screen(&mut state, (40, 10));
     assert!(shown[7].starts_with("n09999 "), "{shown:#?}");
-    assert_eq!(shown[8], "(3 of 10000 rows)");
+    assert_eq!(shown[8].trim(), "(3 of 10000 rows)");
+    assert!(screen(&mut state, (40, 7))[4].ends_with(" (1 of 10000 rows)"));
 }
 
 #[test]
@@ -356,4 +357,25 @@ fn long_reason_takes_several_lines() {
     let why = "n2 cannot reach this agent at 10.0.0.1:7946: open that port, or set `advertise`";
     state.on_answer(InfoBody { unready: Some(why.to_owned()), ..untroubled_info() }, members(&[]));
     assert_eq!(screen(&mut state, (50, 10))[1..3].join(" "), why);
+}
+
+#[test]
+fn events_fill_the_empty_lines() {
+    let mut state = four_members();
+    for _ in 0..100 {
+        state.on_event(event("2026-11-24T12:00:00.123Z", "joined", &"x".repeat(100)));
+    }
+    let shown = screen(&mut state, (80, 40));
+    assert!(shown[8].starts_with("web ") && shown[10].starts_with("Events"), "{shown:#?}");
+    assert!(shown[11..39].iter().all(|line| line.ends_with("xx\u{2026}")), "{shown:#?}");
+}
+
+#[test]
+fn long_own_name_hides_no_local_health() {
+    let mut state = four_members();
+    let name = "ip-10-100-200-123.eu-central-1.compute.internal".to_owned();
+    let line = format!("agent {name}");
+    state.on_answer(InfoBody { name, ..untroubled_info() }, members(&[]));
+    let shown = screen(&mut state, (80, 10));
+    assert_eq!(shown[2..4], [&line, "cluster swim  up 11s  local health normal"]);
 }
