@@ -428,9 +428,9 @@ groups:
             {{ $value }} members have not returned since agent {{ or $labels.pod $labels.instance }}
             restarted
           runbook: >-
-            `swim info` names them in the line `members missing`. Check whether their hosts are
-            down, their agents do not start, or they returned under another name. If a member will
-            not return, run `swim force-leave NAME` on any agent that lists it as missing.
+            `swim info` names the first 16 in the line `members missing`. Check whether their hosts
+            are down, their agents do not start, or they returned under another name. If a member
+            will not return, run `swim force-leave NAME` on any agent that lists it as missing.
 
       - alert: SwimForeignPackets
         expr: >-

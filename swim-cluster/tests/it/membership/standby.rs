@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use swim_cluster::{EventItem, Node, NodeBuilder, Options};
+use swim_cluster::{EventItem, Members, Node, NodeBuilder, Options};
 use swim_transport::Network;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -209,7 +209,8 @@ async fn start(builder: NodeBuilder<Buffered>, expected: usize) -> Node {
     node.joined().await.unwrap();
     until(&node, "a quorum", |members| members.has_quorum(expected)).await;
     node.set_standby(false).await.unwrap();
-    until(&node, "a majority", |members| members.ring().members().len() > expected / 2).await;
+    let serving = |members: &Members| members.live().filter(|it| !it.is_standby).count();
+    until(&node, "a majority", |members| serving(members) > expected / 2).await;
     node
 }
 
