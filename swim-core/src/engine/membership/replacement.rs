@@ -5,7 +5,8 @@
 //! does a namesake in a merged cluster, but this node must contest those two.
 //!
 //! Members give a name away only while its owner does not answer. So a node takes such a record for
-//! its replacement only after it was out of touch, and until members probe it again.
+//! its replacement only after it was out of touch, and until members probe it again. Once it has
+//! given way, it does so until the replacement ends.
 
 use super::Membership;
 use super::incarnation::{RESTART, boot_epoch};
@@ -28,6 +29,8 @@ pub(crate) struct OwnName {
     missing_periods: u8,
     /// The number of live members when this node was last in touch with them.
     former_size: usize,
+    /// This node's boot epoch when it last gave way. Taking the name back raises that epoch.
+    yielded_epoch: Option<u64>,
 }
 
 impl<P: Profile> Engine<P> {
@@ -75,12 +78,18 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         if !state.is_live() || !is_later || address == Some(self.cx.table.address(me)) {
             return false;
         }
+        let Membership { own_name, absence, .. } = &mut *self.membership;
         // After a standstill, this packet can come before the period that notices the missing acks.
-        let is_replacement = self.membership.own_name.missing_periods > 0
-            || self.membership.absence.lacks_acks(now, &self.cx.config);
-        if is_replacement && let Some(address) = address {
+        let was_away = own_name.missing_periods > 0 || absence.lacks_acks(now, &self.cx.config);
+        // Processes that were replaced together probe each other, which gives no name back.
+        let has_yielded = own_name.yielded_epoch == Some(boot_epoch(own));
+        if !was_away && !has_yielded {
+            return false;
+        }
+        own_name.yielded_epoch = Some(boot_epoch(own));
+        if let Some(address) = address {
             self.report_rival(address, incarnation, origin.source.member);
         }
-        is_replacement
+        true
     }
 }
