@@ -46,12 +46,14 @@ impl<P: Profile> Engine<P> {
         let was_probed = std::mem::take(&mut own_name.is_probed);
         if may_be_split || absence.lacks_acks(now, &self.cx.config) {
             own_name.missing_periods = PROBED_PERIODS;
-        } else if own_name.missing_periods > 0 {
-            if was_probed && !*is_excluded {
-                own_name.missing_periods -= 1;
-            }
-        } else {
+        } else if own_name.missing_periods == 0 {
             own_name.former_size = live;
+        } else if was_probed && !*is_excluded {
+            own_name.missing_periods -= 1;
+        } else {
+            // Processes that were replaced together probe each other now and then. Only a node that
+            // has its name is probed in most periods.
+            own_name.missing_periods = PROBED_PERIODS.min(own_name.missing_periods + 1);
         }
     }
 
