@@ -52,7 +52,13 @@ fn death_history_names_accuser_reason_and_probe() {
 fn agent_remembers_suspicions_about_itself() {
     let a = Agent::start("a", &[]);
     let b = Agent::join("b", &a);
-    a.until_states("a:alive b:alive");
+    // An agent that stops during its join raises its incarnation before it reads the accusation.
+    until("the join is over, and both have probed", || {
+        let has_probed = |agent: &Agent, name: &str| {
+            agent.members().get(name).is_some_and(|it| it["round_trip_ms"].is_number())
+        };
+        b.json(&["info"])["ready"] == true && has_probed(&a, "b") && has_probed(&b, "a")
+    });
     b.process.signal(rustix::process::Signal::STOP);
     // A shorter pause does not count as a standstill.
     until("b has been dead for two seconds", || {
