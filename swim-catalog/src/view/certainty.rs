@@ -58,7 +58,7 @@ pub(crate) fn certainty(index: &Index, scope: Scope<'_>) -> Certainty {
         // A client drops whatever a whole list lacks.
         (Knowledge::Fetching | Knowledge::Unjoined | Knowledge::Awaiting, _) => Certainty::Unknown,
         (Knowledge::Alone, _) => Certainty::Unconfirmed,
-        (Knowledge::Isolated | Knowledge::LongIsolated, _) => Certainty::Stale,
+        (Knowledge::Isolated, _) => Certainty::Stale,
         (Knowledge::Complete, _) if index.is_in_doubt => Certainty::Stale,
         (Knowledge::Complete, Scope::Address | Scope::Members) => Certainty::Known,
         (Knowledge::Complete, Scope::Service(name)) => stale_if(index.has_stale_keys(name)),
@@ -98,6 +98,6 @@ impl Index {
     /// Returns true if the other hosts are more likely gone than cut off. Clients then get the
     /// member's own instances, if one fits.
     pub(crate) fn prefers_own(&self) -> bool {
-        self.is_isolated && matches!(self.knowledge, Knowledge::Alone | Knowledge::LongIsolated)
+        self.is_isolated && (self.is_long_isolated || self.has_given_up())
     }
 }

@@ -59,11 +59,6 @@ pub(super) fn log_change(before: Knowledge, row: Knowledge) {
             "this agent has found no other member since its restart, so clients now get lists with \
              only its own instances"
         ),
-        Knowledge::LongIsolated => tracing::warn!(
-            target: LOG_TARGET,
-            "the isolation lasts, so clients now get only this agent's own instances of a service, \
-             if one fits"
-        ),
         Knowledge::Complete if before != Knowledge::Fetching && !before.has_known_cluster() => {
             tracing::info!(
                 target: LOG_TARGET,
@@ -72,4 +67,12 @@ pub(super) fn log_change(before: Knowledge, row: Knowledge) {
         }
         Knowledge::Fetching | Knowledge::Isolated | Knowledge::Complete => {}
     }
+}
+
+pub(super) fn log_long_isolation() {
+    tracing::warn!(
+        target: LOG_TARGET,
+        "the isolation lasts, so clients now get only this agent's own instances of a service, if \
+         one fits"
+    );
 }

@@ -27,8 +27,6 @@ pub enum Knowledge {
     Alone,
     /// It has known its cluster, and now receives nothing.
     Isolated,
-    /// That has lasted too long to trust the old keys as much as its own.
-    LongIsolated,
     /// Anything that it lacks is gone.
     Complete,
 }
@@ -74,7 +72,11 @@ impl Situation {
     /// Returns the row that follows on the row `before`.
     pub(super) fn row(&self, before: Knowledge) -> Knowledge {
         if before.has_known_cluster() || self.fetched == Fetched::Everything {
-            return self.row_by_isolation();
+            return if self.isolation.is_some() {
+                Knowledge::Isolated
+            } else {
+                Knowledge::Complete
+            };
         }
         let Some(since_restart) = self.since_restart else { return Knowledge::Fetching };
         let row = if !self.has_joined {
@@ -89,13 +91,9 @@ impl Situation {
         row.max(before)
     }
 
-    /// Returns the row of a node that has known its cluster.
-    fn row_by_isolation(&self) -> Knowledge {
-        match self.isolation {
-            None => Knowledge::Complete,
-            Some(time) if time >= self.at_least_pause(LONG_ISOLATION) => Knowledge::LongIsolated,
-            Some(_) => Knowledge::Isolated,
-        }
+    /// Returns true if the other hosts are more likely gone than cut off. That can hold in any row.
+    pub(super) fn is_long_isolated(&self) -> bool {
+        self.isolation >= Some(self.at_least_pause(LONG_ISOLATION))
     }
 
     /// Returns true if a node without contact has waited long enough for its former members.
@@ -197,12 +195,12 @@ mod tests {
             (6, Awaiting, deserted(120), Alone),
             (6, Alone, late(130, Fetched::OnePeer), Alone),
             (7, Complete, isolated(59), Isolated),
-            (7, Isolated, isolated(60), LongIsolated),
-            (7, Isolated, long_pause(isolated(599)), Isolated),
-            (7, LongIsolated, new, Complete),
+            (7, Isolated, new, Complete),
         ];
         for (row, before, situation, expected) in rows {
             assert_eq!(situation.row(before), expected, "row {row}: {before:?}, {situation:?}");
         }
+        let isolations = [new, isolated(59), isolated(60), long_pause(isolated(599))];
+        assert_eq!(isolations.map(|it| it.is_long_isolated()), [false, false, true, false]);
     }
 }
