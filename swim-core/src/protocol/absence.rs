@@ -32,7 +32,8 @@ impl GossipProtocol {
         })
     }
 
-    /// Returns the suspects that have not answered since this node's return from an absence.
+    /// Returns the suspects that have not answered since this node's return from an absence, or
+    /// since a peer's verdict.
     #[doc(hidden)]
     pub fn unconfirmed_suspects(&self) -> impl Iterator<Item = &MemberRecord> {
         self.engine.unconfirmed_suspects().filter_map(|at| self.shown(at))

@@ -12,6 +12,7 @@
 //!    list meanwhile, because that would be incomplete.
 //!
 //! An unconfirmed member travels as a [`question`]. It stays unconfirmed until its verdict at most.
+//! A suspect also becomes unconfirmed if a peer reports its death well before this node's verdict.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -34,7 +35,7 @@ const PERIODS_PER_ACK: u32 = 2;
 /// Maximum number of periods in which a node catches up. Lasting trouble must not block joins.
 const MAX_ROUNDS: u8 = 15;
 
-/// The live members about which this node has learned nothing since its absence.
+/// The live members that this node does not pass on, because they may have ended long ago.
 #[derive(Debug, Clone)]
 pub(crate) enum Unconfirmed {
     /// The node is absent. Members that it adds meanwhile are unconfirmed too.
@@ -323,7 +324,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Returns the members that have not answered since this node's return.
+    /// Returns the suspects that have not answered since this node's return, or a peer's verdict.
     pub(crate) fn unconfirmed_suspects(&self) -> impl Iterator<Item = MemberIdx> {
         let members = self.cx.table.unconfirmed.after_return();
         members.filter(|&it| self.state(it) == Some(MemberState::Suspect))

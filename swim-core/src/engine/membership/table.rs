@@ -124,8 +124,7 @@ impl<P: Profile> Table<P> {
         self.get(member).is_some_and(Record::is_live)
     }
 
-    /// Returns true for another live member about which this node has learned nothing since its
-    /// [absence](super::absence).
+    /// Returns true for another live member that this node [does not pass on](super::absence).
     #[inline]
     pub(crate) fn is_unconfirmed(&self, member: MemberIdx) -> bool {
         self.unconfirmed.contains(member) && member != self.me && self.is_live(member)

@@ -69,6 +69,13 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         } else if is_first {
             self.rearm_expiry(now, member);
         }
+        // A node that has joined late still has much of its own pause left. It must not hand the
+        // suspect to the next newcomer, or a series of joins would keep a dead member listed.
+        if let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member)
+            && self.time_left(now, member, silence) > self.cx.config.probe_interval
+        {
+            self.cx.table.unconfirmed.insert(member);
+        }
     }
 
     /// Moves the end of a suspicion after its accusers have changed.
