@@ -101,7 +101,7 @@ fn can_confirm(cx: &Context<'_>, question: &[u8]) -> bool {
     if !items(question).any(|it| it.fate == Fate::Awaited) {
         return false;
     }
-    // After an absence, this node passes on no suspect, so the asker would wait for those in vain.
+    // This node passes on no unconfirmed suspect, so the asker would wait for those in vain.
     let withheld =
         BTreeSet::from_iter(cx.protocol().unconfirmed_suspects().map(|it| it.id.as_str()));
     let mut asked = items(question).filter(|it| !withheld.contains(it.name));
