@@ -24,7 +24,7 @@ use crate::env::Env;
 use crate::outbox::Outbox;
 use crate::random::Random;
 use crate::view::members::Members;
-pub(crate) use phases::Acceptance;
+pub(crate) use phases::{Acceptance, log_outside};
 use phases::{Facts, Group};
 use poll::{Candidate, MAX_PEERS, Question, Reply};
 use probers::{MAX_PROBERS, NameHash};

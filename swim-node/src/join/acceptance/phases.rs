@@ -426,11 +426,7 @@ impl Acceptance {
 
     fn log_phase(&self) {
         match &self.phase {
-            Phase::Outside(_, why) => log!(
-                WARN,
-                setting = why.setting(),
-                "the cluster rejects this agent, so it is not ready and its answers are stale: {why}"
-            ),
+            Phase::Outside(_, why) => log_outside(why),
             Phase::Disputed(_, why) => log!(
                 WARN,
                 setting = why.setting(),
@@ -459,6 +455,14 @@ impl Acceptance {
             | Phase::Outside(poll, _) => Some(poll),
         }
     }
+}
+
+pub(crate) fn log_outside(why: &Unreached) {
+    log!(
+        WARN,
+        setting = why.setting(),
+        "the cluster rejects this agent, so it is not ready and its answers are stale: {why}"
+    );
 }
 
 /// Returns true if this node is in touch with its members, and most of them accept it. Foreign
