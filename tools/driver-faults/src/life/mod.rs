@@ -28,6 +28,8 @@ const FIXED_SEEDS: &[u64] = &[
     40484, // The same after a restart of both.
     40542, // Two seeds restart together after a host has moved, and find each other first.
     31352, // A restarted agent learns of a suspected seed only from its second peer.
+    50454, // A restarted agent is isolated during its wait.
+    70195, // A survivor restarts, and its peers still lack the suspect that it has withheld.
     // The plans from here on have a host that is away.
     100_008, // A host returns after a member has left.
     100_067, // A host learns of a leave from a peer that saw it.
@@ -47,6 +49,7 @@ const FIXED_SEEDS: &[u64] = &[
     102_005, // A host returns to its replacement.
     102_008, // A host boots beside a survivor that still suspects the others.
     102_031, // The seed is gone, and the only other member puts the join off.
+    270_088, // A sole survivor puts a join off for ten seconds.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 4;

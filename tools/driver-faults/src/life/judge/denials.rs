@@ -35,7 +35,9 @@ fn objection(
         return Some("denial of what a peer knows");
     }
     if question.name() == Some(Name::Web) && answer.is_stale {
-        let is_dropped = sample.has_service_of(member) && agent.list().live.contains(&member);
+        // A change in the millisecond of the sample may have followed the question.
+        let is_live = agent.time_with(|list| list.live.contains(&member)) > Some(0);
+        let is_dropped = sample.has_service_of(member) && is_live;
         return (is_dropped && had_peer_lately(agent)).then_some("denial early in an isolation");
     }
     let has_absent = agent.has_absent_members(sample);
@@ -131,9 +133,17 @@ fn is_late(agent: Agent<'_>, member: Member) -> bool {
         let is_withheld = || peer.has_met(member) && was_away_from(peer, member);
         agent.has_met(peer.life.member)
             && (since_start.any(lacks) && (is_old || peer.lineage().any(has_seen_end))
-                || is_withheld())
+                || is_withheld()
+                || has_given_up(peer.at(agent.life.time.start), member))
     };
     let has_waited = agent.age() >= agent.plan.lone_time()
         || agent.first_contact().is_some_and(|at| agent.now - at >= agent.plan.tolerate_pause);
     !has_waited && !has_seen_end(agent) && !agent.others().any(may_know_better)
+}
+
+/// Returns true if a restarted agent serves lists without a member that was live at its stop. It
+/// then counts as a peer that knows the cluster, and [`is_late`] judges those lists too.
+fn has_given_up(agent: Agent<'_>, member: Member) -> bool {
+    agent.samples().next().is_some_and(|it| it.is_current() && !it.has_service_of(member))
+        && agent.former().is_some_and(|it| it.list().live.contains(&member))
 }

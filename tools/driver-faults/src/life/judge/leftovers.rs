@@ -25,11 +25,24 @@ pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'stat
                 }
                 None => {
                     let time = time_out_of_reach(agent, member).min(agent.time_in_touch()?);
-                    (time > detection).then_some("lost host after the pause")
+                    let is_overdue = time > detection + plan.tolerate_pause
+                        || time > detection && !was_cut_off_with_group(agent, time);
+                    is_overdue.then_some("lost host after the pause")
                 }
             };
             Some((kind?, format!("{question:?} has n{member}")))
         })
+    })
+}
+
+/// Returns true if a listed member has come back within the last `time`, and the agent had reached
+/// fewer than two thirds of its members before. The agent itself may have been cut off then.
+fn was_cut_off_with_group(agent: Agent<'_>, time: Millis) -> bool {
+    agent.others().any(|other| {
+        let Some(back_for) = agent.time_linked(other).filter(|it| *it < time) else { return false };
+        let before = agent.at(agent.now - back_for - 1);
+        let (live, reached) = (&before.list().live, before.peers().count());
+        live.contains(&other.life.member) && 3 * (reached + 1) < 2 * (live.len() + 1)
     })
 }
 
