@@ -275,13 +275,14 @@ impl<P: Profile> Engine<P> {
         let is_monitored =
             self.cx.checks_verdicts() && self.state(member) == Some(MemberState::Suspect);
         if is_monitored {
-            // Its monitors ping it already.
+            // The member is a suspect here, so its monitors ping it already.
             if is_verdict {
                 self.suspector(out).record_other_verdict(now, member);
             }
         } else if !self.cx.budget.take_reported_probe() {
             self.cx.table.probe_soon(member);
         } else if is_verdict && self.cx.checks_verdicts() {
+            // This checks the reported death with a probe of its own.
             self.suspector(out).handle_reported_death(now, rumor, origin.source.member);
         } else {
             self.probe(now, member, out);

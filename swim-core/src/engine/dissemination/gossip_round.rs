@@ -71,7 +71,7 @@ impl<P: Profile> Engine<P> {
         // rounds.
         let datagrams = (self.dissemination.queue.len() / LONG_QUEUE).clamp(1, MOST_DATAGRAMS);
         let mut bytes_left = 0;
-        // If the whole queue fits into one datagram, so many further targets get the same updates.
+        // If the whole queue fits into one datagram, the next `repeats` targets get it unchanged.
         let mut repeats = 0;
         let mut last_by_datagram = false;
         for &target in targets.iter() {
@@ -129,8 +129,9 @@ impl<P: Profile> Engine<P> {
         self.cx.sample(fanout, |member| Some(member) != subject)
     }
 
-    /// Returns the member whose suspicion or refutation is all that this round has to send. It gets
-    /// a suspicion with its monitors' pings, and further copies would keep a slow member behind.
+    /// If this round has only one suspicion or refutation to send, returns the member that it is
+    /// about. That member needs no copy: the pings of its monitors carry a suspicion, and further
+    /// packets would keep a slow member behind.
     fn subject_of_round(&self) -> Option<MemberIdx> {
         let queue = &self.dissemination.queue;
         let has_other_work = queue.len() != 1 || self.user_events.has_waiting();

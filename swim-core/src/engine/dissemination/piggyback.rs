@@ -84,6 +84,7 @@ pub(crate) fn rumor_about<P: Profile>(
     if state == MemberState::Alive && table.is_unconfirmed(member) {
         return question(member);
     }
+    // A death that names its own subject as the accuser marks a crash.
     let (removal, accusers) = match state {
         MemberState::Suspect => (Removal::No, suspicions.accusers_of(member)),
         MemberState::Left => forced_leaves.removal_and_accusers(member),

@@ -175,11 +175,9 @@ impl<P: Profile> Engine<P> {
             return;
         }
         // The first seeds may be silent, so each attempt starts at another.
-        let next = match pending.seeds.len() {
-            few @ ..=SEEDS_PER_ATTEMPT => few / 4,
-            _ => NEXT_SEEDS,
-        };
-        pending.seeds.rotate_left(next);
+        let count = pending.seeds.len();
+        let skipped = if count <= SEEDS_PER_ATTEMPT { count / 4 } else { NEXT_SEEDS };
+        pending.seeds.rotate_left(skipped);
         if self.membership.leave.is_none() {
             self.ask_seeds(now, pending.seeds, pending.attempts + 1, out);
         }

@@ -142,8 +142,8 @@ impl<P: Profile> Engine<P> {
         self.fetch_at(now, now, stamp, from, out);
     }
 
-    /// Requests the other events at once if these are an answer that was probably cut off at its
-    /// maximum length.
+    /// A long answer to a fetch was probably cut off at its maximum length. The events that are
+    /// still missing are then requested again at once.
     pub(super) fn fetch_rest<O: Output<P>>(
         &mut self,
         now: Time,

@@ -225,7 +225,7 @@ impl<P: Profile> Engine<P> {
             above = above.max(first_omitted.ltime);
         }
         let stamps: Vec<Stamp> = events.archive.between(above, u64::MAX).collect();
-        // A node that receives datagrams needs no events of this member.
+        // An empty offer only asks for events. A node that receives datagrams gets them anyway.
         if stamps.is_empty() && !self.detection.stream_fallback.only_streams_pass(&self.cx.config) {
             return;
         }
@@ -278,6 +278,7 @@ impl<P: Profile> Engine<P> {
         if history == History::AwaitsClock && self.membership.join.is_asked(source.address) {
             return true;
         }
+        // The summary has an empty range of events, so it only reports the sender's clock.
         let only_clock = recent.above == recent.clock && recent.upto != OPEN_END;
         history != History::Begun
             && only_clock

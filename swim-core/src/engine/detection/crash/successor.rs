@@ -33,7 +33,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Returns the target of an open ping, unless that ping may be older than this node's sign.
+    /// Returns the target of an open ping, unless that ping may be older than the sign of a crash.
     fn member_checked_by(&self, now: Time, seq: u64) -> Option<MemberIdx> {
         let Some(place) = self.detection.probes.by_seq(seq) else {
             return self.detection.relays.target_of_stream_request(seq);
@@ -76,7 +76,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Handles a packet that some process at the address of a member has sent.
+    /// Handles a packet without a name from the address of a member. It usually counts for the
+    /// member. While a crash is checked, a successor may have sent it, so the name must decide.
     #[cold]
     pub(crate) fn handle_unnamed_packet<O: Output<P>>(
         &mut self,

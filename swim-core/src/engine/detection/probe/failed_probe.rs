@@ -117,10 +117,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if !mechanisms.local_health {
             return;
         }
-        let is_last =
+        let is_last_probe =
             self.detection.suspicions.is_expired(probe.member) && self.cx.detects_isolation();
         // Other packets have arrived during the last probe, so its nacks may wait behind them.
-        let may_be_overloaded = is_last && !self.has_received_nothing(probe);
+        let may_be_overloaded = is_last_probe && !self.has_received_nothing(probe);
         if self.is_connected(probe) && self.cx.detects_isolation() && mechanisms.absolve {
             // The silent relays are dead or cut off, because others answer in time.
             self.detection.local_health.improve();

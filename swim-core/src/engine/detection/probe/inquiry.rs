@@ -56,7 +56,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             let request = Message::PingReq { seq: Seq::inquiry(seq), target: Some(member) };
             self.cx.transmit(Dest::Member(relay), request, self.out);
             if self.only_streams_reach(relay) {
-                // Nobody relays for a stream. The ack shows at least that this node is not cut off.
+                // A ping-req by stream is not relayed, so this relay gets a ping. Its ack shows at
+                // least that this node is not isolated.
                 self.cx.send_by_stream(
                     Dest::Member(relay),
                     Message::Ping { seq: stream_seq },

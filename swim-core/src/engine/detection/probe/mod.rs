@@ -251,15 +251,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 relays.push(relay);
             }
         }
-        // More relays are asked while many are silent. The same goes for a crash, because no later
-        // probe corrects that verdict.
+        // While many relays are silent, more are asked. So they are if the target seems to have
+        // crashed, because no later probe corrects that verdict.
         let lacks_relays =
             checks_verdicts && self.detection.contacts.lacks_relays(now, config.probe_interval);
         let needs_more = wanted > 0 && (shows_crash || lacks_relays);
         let wanted = if needs_more { MAX_RELAYS } else { wanted };
-        // The neighbours may be among the failed members.
-        let near = if needs_more { live } else { table.nearest() };
-        relays.fill(wanted, near, rng, |relay| is_alive(relay) && !table.is_degraded(relay));
+        // Relays are usually neighbours. If more are needed, the neighbours may have failed too.
+        let candidates = if needs_more { live } else { table.nearest() };
+        relays.fill(wanted, candidates, rng, |relay| is_alive(relay) && !table.is_degraded(relay));
         if relays.len() < wanted {
             relays.fill(wanted, live, rng, is_alive);
         }

@@ -95,7 +95,8 @@ impl<A> Relays<A> {
 }
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
-    /// Handles a request to ping `target`.
+    /// Handles a request to ping `target`. The request may be an [inquiry](super::inquiry), which
+    /// this node answers from its own recent pings if it can.
     pub(crate) fn handle_ping_req(
         &mut self,
         now: Time,
@@ -106,11 +107,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let back = Dest::Address(source.address);
         let me = self.cx.table.me;
         let inquiry = if self.cx.checks_verdicts() { Seq::inquired(seq) } else { None };
-        // In an inquiry, a nack with the marked number reports a failed ping. A nack that is sent
-        // before any ping must therefore have the plain number.
-        let untried = inquiry.unwrap_or(seq);
+        // An inquiry marks its sequence number, and a nack with that mark reports a failed ping.
+        // A nack that is sent before any ping must therefore have no mark.
+        let unmarked_seq = inquiry.unwrap_or(seq);
         let Some(target) = target.filter(|&target| self.cx.table.get(target).is_some()) else {
-            self.send_nack(untried, back);
+            self.send_nack(unmarked_seq, back);
             return;
         };
         if target == me {
@@ -121,6 +122,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             );
             return;
         }
+        // The asker may have missed a refutation of the target.
         let is_suspect =
             self.detection.suspicions.get(target).is_some_and(|it| it.silence().is_some());
         if inquiry.is_some() || (is_suspect && self.cx.checks_verdicts()) {
@@ -135,7 +137,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         if self.detection.relays.open.len() >= MAX_OPEN {
             self.cx.stats.relays_dropped += 1;
-            self.send_nack(untried, back);
+            self.send_nack(unmarked_seq, back);
             return;
         }
         if has_left {
@@ -151,13 +153,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             }
         }
         self.gossiper().send_missed_crash(target, source);
+
+        // This node pings the target under a number of its own, and by stream too if asked.
         let own_seq = self.detection.probes.next_seq();
         let tries_stream = is_for_stream(seq)
             && self.cx.config.mechanisms.stream_ping
             && !has_left
             && self.cx.budget.take_relay_stream();
-        // Only streams reach the member, so a ping by datagram will probably fail. The nack is sent
-        // early, so that it does not count as a confirmation.
+        // If only streams reach the target, a ping by datagram alone will probably fail. The nack
+        // is then sent early, so that it does not count as a confirmation.
         let nack_now = self.only_streams_reach(target) && !tries_stream;
         let timeout = self.indirect_timeout();
         let delay = if nack_now { timeout } else { formulas::nack_delay(timeout) };
@@ -182,7 +186,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.cx.send_by_stream(Dest::Member(target), Message::Ping { seq: own_seq }, self.out);
         }
         if nack_now {
-            self.send_nack(untried, back);
+            self.send_nack(unmarked_seq, back);
         }
     }
 

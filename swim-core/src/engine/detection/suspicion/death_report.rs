@@ -161,13 +161,15 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         true
     }
 
-    /// Drops a reported death, because the member runs. The member receives a suspicion, so that
-    /// its refutation reaches those who hold it dead. A death would make it give up the lead.
+    /// Drops a reported death, because the member runs. Other members may still list it as dead,
+    /// so it must refute. It receives a suspicion for that: if it were the leader, a report of its
+    /// death would make it step down.
     pub(in crate::engine::detection) fn reject_report(&mut self, member: MemberIdx) {
         let suspicions = &mut self.detection.suspicions;
         let Some(report) = suspicions.end_report(member, &mut self.cx.deadlines) else { return };
         suspicions.crashed.remove(&member);
         if report.is_confirmed {
+            // This node has already begun to gossip the death.
             self.gossiper().dequeue(member);
         }
         if self.cx.take_correction() {

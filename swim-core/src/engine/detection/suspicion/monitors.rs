@@ -96,7 +96,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             || self.detection.contacts.is_bridge(now, self.cx.config.probe_interval)
     }
 
-    /// The packets that this node may send to a suspect in a probe interval.
+    /// Returns how many packets this node may send to a suspect in a probe interval. The member
+    /// that has found the failure sends a whole probe, and the others share `max_monitors` packets.
     pub(in crate::engine::detection) fn share_of_packets(
         &self,
         now: Time,
@@ -106,6 +107,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if suspicion.role() == Role::Finder {
             return WHOLE_PROBE;
         }
+        // Until the suspicion expires, only monitors ping. Then each member sends its last ping.
         if !self.detection.suspicions.is_expired(suspect) && !self.must_monitor(now, suspect) {
             return 0;
         }
@@ -118,7 +120,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member) else { return };
         let share = self.share_of_packets(now, member);
         let left = self.suspector().time_left(now, member, silence);
-        // The pause ends within this interval, and its inquiry needs this node's share of packets.
+        // If the pause ends within this interval, this node saves its share for the inquiry.
         let is_inquiry_next = share < WHOLE_PROBE && left < self.cx.config.probe_interval * 9 / 10;
         if share == 0 || is_inquiry_next || self.membership.leave.is_some() {
             return;
@@ -183,7 +185,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             // No stream is left. The suspect may be reachable now without this node noticing.
             self.detection.suspicions.set_unreached_since(member, now);
         }
-        if has_stream || !needs_stream {
+        let has_used_working_path = has_stream || !needs_stream;
+        if has_used_working_path {
             self.detection.recent_pings.record_ping(now, member, now);
         }
     }

@@ -153,7 +153,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.cx.table.record_path(member, is_stream_seq(seq));
         }
         if !self.detection.crashes.has_sign(now, member) {
-            // Its pings wait in the same queue, and their timeout would start the next suspicion.
+            // The member is slow, so an open probe would time out too, and start a new suspicion.
             self.detection.probes.close_of(member, &mut self.cx.deadlines);
         }
         self.suspector().confirm_alive(now, member);
