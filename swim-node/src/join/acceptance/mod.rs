@@ -26,7 +26,7 @@ use crate::random::Random;
 use crate::view::members::Members;
 pub(crate) use phases::{Acceptance, log_outside};
 use phases::{Facts, Group};
-use poll::{Candidate, MAX_PEERS, Question, Reply};
+use poll::{Candidate, MAX_PEERS, Question, Reply, Responder};
 use probers::{MAX_PROBERS, NameHash};
 
 impl Joiner {
@@ -167,7 +167,7 @@ impl Joiner {
     pub(crate) fn handle_question_ack(&mut self, env: &mut Env, from: SocketAddr, name: &str) {
         let is_foreign = !env.was_member_at(name, without_scope(from));
         let name = (name != env.own_name()).then(|| NameHash::of(name));
-        self.acceptance.handle_ack(from, name, is_foreign, env.now);
+        self.acceptance.handle_ack(from, Responder { name, is_foreign }, env.now);
         self.reachability.handle_ack(env, from);
     }
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use swim_core::UnreachedReason;
 
-use super::poll::{Candidate, MAX_PEERS, Poll, Question, Rejection, Reply};
+use super::poll::{Candidate, MAX_PEERS, Poll, Question, Rejection, Reply, Responder};
 use super::probers::{MAX_PROBERS, NameHash, Probers};
 use crate::diagnostics::unreached::Unreached;
 
@@ -216,15 +216,9 @@ impl Acceptance {
     }
 
     /// See [`Poll::handle_ack`].
-    pub(super) fn handle_ack(
-        &mut self,
-        from: SocketAddr,
-        name: Option<NameHash>,
-        is_foreign: bool,
-        now: Instant,
-    ) {
+    pub(super) fn handle_ack(&mut self, from: SocketAddr, responder: Responder, now: Instant) {
         if let Some(poll) = self.poll_mut() {
-            poll.handle_ack(from, name, is_foreign, now);
+            poll.handle_ack(from, responder, now);
             self.next_check = now;
         }
     }
@@ -295,7 +289,9 @@ impl Acceptance {
         if others == 0 {
             self.since = now;
         }
-        let needed = if others <= 2 || now < self.last_join + window {
+        // A member that has just joined may not list this node yet.
+        let has_new_member = now < self.last_join + window;
+        let needed = if others <= 2 || has_new_member {
             1
         } else if others <= MAX_PROBERS + 1 {
             // A single member that rejects this node changes nothing.
@@ -391,7 +387,7 @@ impl Acceptance {
             // Members that this node adds or reaps meanwhile do not show that anybody accepts it.
             1 if was_outside => accepting == 0,
             1 => accepting == 0 && facts.others <= 1 && shows_replacement(&why, facts),
-            // The count of probers ends there, and any number of further members may accept it.
+            // Only `MAX_PROBERS` are counted. At that limit, many more may accept this node.
             rejecting => rejecting >= accepting && accepting < MAX_PROBERS,
         };
         if !is_outside && rejections.len() == 1 {

@@ -47,6 +47,14 @@ pub(super) enum Reply {
     Rejected(Unreached),
 }
 
+/// The agent that has acked the ping after a question.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Responder {
+    /// `None` if it is this node, because a load balancer can lead a question back.
+    pub(super) name: Option<NameHash>,
+    pub(super) is_foreign: bool,
+}
+
 /// The last "no" of a peer.
 #[derive(Debug)]
 pub(super) struct Rejection {
@@ -150,7 +158,8 @@ impl Poll {
         }
     }
 
-    /// Asks a peer that is known to run, if need be instead of one that has not rejected this node.
+    /// Asks a peer that is known to run, unless it has already rejected this node. In a full poll,
+    /// it replaces the last peer without a rejection.
     pub(super) fn insert(&mut self, candidate: Candidate, now: Instant) {
         if self.peer(candidate.address).is_some_and(|it| it.rejection.is_some()) {
             return;
@@ -184,7 +193,8 @@ impl Poll {
     pub(super) fn expire(&mut self, lifetime: Duration, now: Instant) {
         for peer in &mut self.peers {
             peer.rejection.take_if(|it| now >= it.at + lifetime);
-            if peer.next_timeout().is_some() && now >= peer.started + PEER_TIMEOUT {
+            let is_awaited = peer.next_timeout().is_some();
+            if is_awaited && now >= peer.started + PEER_TIMEOUT {
                 peer.step = Step::Silent;
             }
         }
@@ -234,20 +244,13 @@ impl Poll {
         }
     }
 
-    /// Handles the ack after a reply. `name` is `None` if it is that of this node, because a load
-    /// balancer can lead a question back.
-    pub(super) fn handle_ack(
-        &mut self,
-        from: SocketAddr,
-        name: Option<NameHash>,
-        is_foreign: bool,
-        now: Instant,
-    ) {
+    /// Handles the ack after a reply.
+    pub(super) fn handle_ack(&mut self, from: SocketAddr, responder: Responder, now: Instant) {
         let Some(peer) = self.peer_mut(from) else { return };
         let Step::Replied(reply) = &peer.step else { return };
-        match name {
+        match responder.name {
             Some(name) if peer.candidate.name.is_none_or(|it| it == name) => {
-                peer.handle_reply(reply.clone(), name, is_foreign, now);
+                peer.handle_reply(reply.clone(), name, responder.is_foreign, now);
             }
             // Another agent has answered, so its reply does not count.
             _ => {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use swim_core::UnreachedReason::{self, NameConflict, Rejected, TableFull};
 
 use super::phases::{Acceptance, Facts, Group};
-use super::poll::{Candidate, Question, Reply};
+use super::poll::{Candidate, Question, Reply, Responder};
 use super::probers::NameHash;
 use crate::diagnostics::unreached::Unreached;
 
@@ -121,12 +121,9 @@ impl World {
         let own_number = (0..=u8::MAX).find(|number| addr(*number) == member).unwrap();
         let number = self.moved.get(&member).copied().unwrap_or(own_number);
         self.node.handle_reply(member, reply);
-        self.node.handle_ack(
-            member,
-            Some(NameHash::of(&name(number))),
-            own_number >= FOREIGN,
-            self.now,
-        );
+        let name = Some(NameHash::of(&name(number)));
+        let responder = Responder { name, is_foreign: own_number >= FOREIGN };
+        self.node.handle_ack(member, responder, self.now);
     }
 }
 
