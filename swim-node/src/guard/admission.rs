@@ -190,8 +190,10 @@ impl Admission {
         let mut room = self.max_members.saturating_sub(env.protocol.held_count());
         let mut can_replace_one = false;
         let mut has_room = room > 0;
-        if room == 0 || updates > room {
-            // New members may replace those that died or left.
+        let may_lack_room = room == 0 || updates > room;
+        if may_lack_room {
+            // New members may replace those that died or left. A member's packet may replace all
+            // of these, and that of an unknown peer only one.
             let reapable = env.protocol.reapable_count();
             has_room |= reapable > 0;
             match sender(env) {
@@ -207,21 +209,24 @@ impl Admission {
         let is_partner = differences.is_partner(from, by_stream);
         let skipped = differences.remove_known(messages, is_partner, env.protocol.view_hash(), now);
         env.counters.comparisons_withheld += skipped as u64;
+
+        // These fields describe only the current packet.
         self.rejected_requester = None;
         self.rejected_merge = None;
         self.sync_requester = sync_requester(messages);
         self.check_clock_of_requester(env, messages);
 
+        // The usual case: no rule rejects a member, and there is room even if each update adds one.
         let has_callback = self.admit.is_some() || self.admit_merge.is_some();
         let allows_all = !has_callback && env.allowed.is_all();
         if allows_all && room > 0 && updates <= room {
-            // There is room even if each update adds a member.
             if !self.pending_members.is_empty() {
                 self.pending_members = HashSet::new();
             }
             return;
         }
 
+        // Otherwise each update needs a decision, and each new member takes one place.
         let pending_members = std::mem::take(&mut self.pending_members);
         let has_delta = messages.iter().any(|it| matches!(it, MessageRef::Delta { .. }));
         let mut adds_members = false;
@@ -297,14 +302,14 @@ impl Admission {
         messages: &mut Messages<'_>,
     ) {
         let Some(requester) = self.sync_requester.take() else { return };
+        let name = requester.name.as_str();
+        let has_accepted_record = || all_updates(messages).any(|update| update.id == name);
         let is_member = !requester.is_rejected
-            && (has_pending
-                || self.accepts(env, requester.name.as_str())
-                || all_updates(messages).any(|update| update.id == requester.name.as_str()));
+            && (has_pending || self.accepts(env, name) || has_accepted_record());
         let before = messages.len();
         messages.retain(|message| {
             let MessageRef::SyncRequest { from } = message else { return true };
-            is_member && from == requester.name.as_str()
+            is_member && from == name
         });
         env.counters.joins_refused += (before - messages.len()) as u64;
         if messages.len() < before && !is_member {

@@ -21,14 +21,14 @@ pub(super) fn has_changes(member: &MemberRecord, update: &UpdateRef<'_>) -> bool
 
 /// Returns true if metadata is equal to that of a member, except for reserved keys.
 fn is_same(metadata: MetadataRef<'_>, known: &Metadata) -> bool {
-    let of_user = |key: &str| !Member::is_reserved(key);
-    let entries = || metadata.iter().filter(|(key, _)| of_user(key));
+    let is_user_key = |key: &str| !Member::is_reserved(key);
+    let entries = || metadata.iter().filter(|(key, _)| is_user_key(key));
     if entries().any(|(key, value)| known.get(key) != Some(value)) {
         return false;
     }
     // A peer can send a key twice.
     let keys: HashSet<&str> = entries().map(|(key, _)| key).collect();
-    known.iter().filter(|(key, _)| of_user(key)).count() == keys.len()
+    known.iter().filter(|(key, _)| is_user_key(key)).count() == keys.len()
 }
 
 /// Returns the metadata that a member has after an update.

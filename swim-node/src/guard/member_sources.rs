@@ -96,6 +96,7 @@ impl MemberSources {
             return;
         }
         self.remove(&from);
+        // The entries of former members are swept only when they are about half of all.
         if self.by_member.len() > 2 * known + SLACK {
             self.by_member.retain(|name, _| is_live(name));
             let Self { by_address, by_member, .. } = self;

@@ -206,12 +206,13 @@ impl Namesakes {
         }
         // A new check starts. If the member has lately answered for the same newcomer, its silence
         // now counts as a pause.
-        let is_clone = |check: &Check| {
+        let has_lately_answered = |check: &Check| {
             check.presence(now) == Presence::Present && now - check.started < CLONE_RETENTION
         };
         let earlier = self.checks.remove(&address);
-        let was_heard = earlier.is_some_and(|it| it.newcomer == newcomer && is_clone(&it));
-        self.checks.retain(|_, check| check.is_valid(now) || is_clone(check));
+        let was_heard =
+            earlier.is_some_and(|it| it.newcomer == newcomer && has_lately_answered(&it));
+        self.checks.retain(|_, check| check.is_valid(now) || has_lately_answered(check));
         if self.checks.len() < MAX_CHECKS && ask(outbox, update.id, address) {
             let presence = Presence::Unknown;
             let timeout = MAX_TIMEOUT.min(2 * env.protocol.probe_interval());

@@ -106,10 +106,13 @@ impl NewAddresses {
         let mut from_unknown = Vec::new();
         messages.retain_updates(|update| {
             let is_own = update.address.is_some_and(|at| is_about_sender(env, update.id, at));
-            // A stream that has waited would confirm its sender, which may have ended since.
-            if is_own && env.time < env.stale_until && is_known(env, update) {
+            // After a standstill of this node, a stream may be old. Its sender may have ended
+            // since, so its own record must not confirm it.
+            let may_have_waited = env.time < env.stale_until;
+            if is_own && may_have_waited && is_known(env, update) {
                 return false;
             }
+            // A process that may have ended must answer a ping, whichever peer reports it.
             let must_answer = may_have_ended(env, update, is_fresh, is_own);
             if is_answer && !must_answer {
                 return true;
@@ -123,10 +126,10 @@ impl NewAddresses {
             let is_stored_suspect = is_member
                 && update.state == MemberState::Suspect
                 && env.unlisted.unseen_address(update.id) == Some(address);
-            let is_accepted = is_member_stream || is_stored_suspect || is_own;
+            let is_trusted_report = is_member_stream || is_stored_suspect || is_own;
             // If the transport has another peer at this address, a ping decides. The member may
             // just have taken the address over.
-            if is_accepted && !must_answer && location != Location::Contradicted {
+            if is_trusted_report && !must_answer && location != Location::Contradicted {
                 return true;
             }
             if has_answered(challenges, address, update.id) {
@@ -145,11 +148,12 @@ impl NewAddresses {
                 from_unknown.push(update.to_update());
                 return false;
             }
-            let is_located = location == Location::Confirmed
+            let is_backed_by_transport = location == Location::Confirmed
                 || (is_authenticated && location == Location::Unknown);
-            if is_located && !must_answer {
+            if is_backed_by_transport && !must_answer {
                 return true;
             }
+            // Nothing else validates the address, so the update waits for the answer to a ping.
             let pending = PendingUpdate { from, by_stream, reporter, update: as_alive(update) };
             let can_be_logged = pending.can_be_logged() && !must_answer;
             match self.validation.hold_back(challenges, address, pending, budget, now) {
@@ -188,7 +192,9 @@ impl NewAddresses {
                 return true;
             }
             Some(ValidationStep::Stream { reporters }) => {
-                let is_sent = reporters.iter().any(|reporter| env.is_validated(reporter))
+                // No ping by datagram was answered. Only a member's report is worth a stream.
+                let is_from_member = reporters.iter().any(|reporter| env.is_validated(reporter));
+                let is_sent = is_from_member
                     && self.streams.take(Rate::new(MAX_STREAMS, STREAM_BURST), now)
                     && outbox
                         .ask_by_stream(to, &[cookie::ping(cookie, 0)], Purpose::Validate)

@@ -35,14 +35,14 @@ impl RelayedAcks {
 
     /// Asks for the signature of the target, if `message` asks a relay to ping it.
     pub(crate) fn request(&self, outbox: &mut Outbox, relay: SocketAddr, message: MessageRef<'_>) {
-        // While a cluster changes its transport, a relay may know this node's names, and not the
-        // other way round.
-        if let MessageRef::PingReq { seq, from, target } = message
-            && outbox.proves_names()
-            // All members inquire, and each request would reach the suspect.
-            && Seq::inquired(seq).is_none()
-        {
+        let MessageRef::PingReq { seq, from, target } = message else { return };
+        // All members send an inquiry, and each request for a signature would reach the suspect.
+        let is_inquiry = Seq::inquired(seq).is_some();
+        // While a cluster changes its transport, only one side may be authenticated. So the request
+        // depends on whether this node proves its names, and not on whether the relay does.
+        if !is_inquiry && outbox.proves_names() {
             let nonce = self.secret.hash((seq, target));
+            // An empty signature is the request. The target fills it in.
             let subject = Signed::RelayedAck { seq, nonce, from: target.into(), to: from.into() };
             send_signature(outbox, relay, Signature { subject, signature: [].into() });
         }

@@ -91,13 +91,14 @@ impl RejectedDifferences {
             let position = self.known.iter().position(|(known, _)| *known == difference);
             if let Some(position) = position {
                 let (_, since) = self.known[position];
-                // A known difference is compared again only with the partner, and only when it is
-                // old.
-                let is_old = now.saturating_duration_since(since) >= RETRY_INTERVAL;
-                if !is_partner || !is_old {
+                // The rejected members may be accepted by now. So an old difference is compared
+                // again, but only with the partner: the member that this node has chosen.
+                let is_retry_due = now.saturating_duration_since(since) >= RETRY_INTERVAL;
+                if !is_partner || !is_retry_due {
                     return false;
                 }
             }
+            // The comparison goes on. Its result decides whether the difference is remembered.
             if is_partner && let Some(partner) = &mut self.partner {
                 partner.difference = Some(difference);
                 if let Some(position) = position {
@@ -160,6 +161,7 @@ fn difference(digest: &Digest, own: u64) -> u64 {
         Digest::View { hash } => *hash,
         Digest::Buckets { hashes } => hashes.iter().copied().fold(0, u64::wrapping_add),
         Digest::Versions { of, buckets, versions } => {
+            // Any mix will do, as long as the same list always gives the same number.
             let sum = |all: &[u32]| all.iter().fold(0u64, |sum, it| sum + u64::from(*it));
             (u64::from(*of) << 32).wrapping_add(sum(buckets)).rotate_left(20) ^ sum(versions)
         }

@@ -100,11 +100,14 @@ impl Guard {
         let own_record = all_updates(messages).find(|it| is_own_record(env, packet, &peer, it));
         let name = peer.name.clone().or(own_record.map(|it| it.id.into()));
         let has_record = own_record.is_some();
-        let is_direct =
+        // Later streams of this peer may have no name. Its host identifies them, unless the packet
+        // has come through a proxy.
+        let is_from_own_address =
             own_record.is_some_and(|it| it.address.is_some_and(|at| is_source(packet, at)));
-        if is_direct && peer.is_identified {
+        if is_from_own_address && peer.is_identified {
             self.former_hosts.insert(packet.source.ip());
         }
+        // If the embedding program rejects a joining peer, none of that peer's updates count.
         let is_request = |it: MessageRef<'_>| matches!(it, MessageRef::SyncRequest { .. });
         let is_join = packet.via == Via::Request && messages.iter().any(is_request);
         if is_join
@@ -114,7 +117,8 @@ impl Guard {
             messages.retain_updates(|_| false);
         }
 
-        // Two nodes that have marked each other dead must both refute that.
+        // A former member and this node may have marked each other dead. Both must refute that, so
+        // the former member may also send updates about this node.
         let may_return = peer.name.as_ref().is_some_and(|name| {
             env.protocol.held_record(name.as_str()).is_some()
                 && !self.admission.vetoes.has(name, env.now)
@@ -147,6 +151,7 @@ impl Guard {
         let source = packet.source;
         let proved_names = env.transport.authenticated_names(source).filter(|it| !it.is_empty());
         let former_member = || env.protocol.record_at(&source).map(|it| it.id.clone());
+        // The source of a datagram may be forged, so it identifies a peer only after a challenge.
         let (name, is_identified) = match packet.via {
             // These updates have passed this check when they arrived.
             Via::ValidatedAddress => return None,
@@ -226,9 +231,9 @@ impl Guard {
             return None;
         }
         let is_stream = matches!(packet.via, Via::Request | Via::Answer { .. });
-        let is_wanted = !has_record && !self.admission.vetoes.has(&name, env.now);
-        if is_wanted && (is_stream || self.applicants.take_question(packet.source)) {
-            // Every release answers an outdated update with the current record.
+        let needs_record = !has_record && !self.admission.vetoes.has(&name, env.now);
+        if needs_record && (is_stream || self.applicants.take_question(packet.source)) {
+            // The question is an outdated update. Every release answers it with the current record.
             let (id, state) = (name.clone(), MemberState::Alive);
             let update = MemberUpdate { id, state, incarnation: 0, address: None, metadata: None };
             let question = GossipMessage::Delta { updates: vec![update], wanted: Vec::new() };
@@ -380,9 +385,20 @@ pub(super) fn is_known(env: &Env, update: &UpdateRef<'_>) -> bool {
         })
 }
 
-/// Returns the permitted and the withheld messages of a packet, or `None` if all are permitted. A
-/// withheld message is whole, so it repeats its permitted updates. A former member that
-/// `may_return` may also start a comparison of views, whose first answer has only hashes.
+/// What happens to one message of a peer that this node may reject.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Handling {
+    /// All of it is handled now.
+    Now,
+    /// Its permitted updates are handled now. The whole message waits for the peer's admission.
+    Withhold,
+    /// Its permitted updates are handled now, and the rest is dropped.
+    DropRest,
+}
+
+/// Returns the messages to handle now and the withheld ones, or `None` if all are permitted. A
+/// former member that `may_return` may also start a comparison of views, whose first answer has
+/// only hashes.
 fn split(
     env: &Env,
     via: Via,
@@ -390,44 +406,45 @@ fn split(
     may_return: bool,
     is_permitted: impl Fn(&UpdateRef<'_>) -> bool,
 ) -> Option<(Vec<GossipMessage>, Vec<GossipMessage>)> {
-    let is_whole = |message: MessageRef<'_>| match (permission(message), message) {
+    let is_fully_permitted = |message: MessageRef<'_>| match (permission(message), message) {
+        // The answer to either message would have records of other members.
         (_, MessageRef::Delta { wanted: [_, ..], .. } | MessageRef::Sync { .. }) => false,
         (_, MessageRef::Digest { digest: Digest::View { .. } }) => may_return,
         (Permission::Updates, _) => updates(message).all(|it| is_permitted(&it)),
         (permission, _) => permission != Permission::Withheld,
     };
-    if messages.iter().all(is_whole) {
+    if messages.iter().all(is_fully_permitted) {
         return None;
     }
     let (mut permitted, mut withheld) = (Vec::new(), Vec::new());
-    // Whether the last `Gossip` is permitted as a whole, and whether it is withheld.
-    let mut last_gossip = (false, false);
+    let mut last_gossip = Handling::DropRest;
     for message in messages.iter() {
         let is_gossip = matches!(message, MessageRef::Gossip { .. });
-        let (is_whole, is_withheld) = if permission(message) == Permission::LikeGossip {
+        let handling = if permission(message) == Permission::LikeGossip {
             last_gossip
-        } else if is_whole(message) {
-            (true, false)
+        } else if is_fully_permitted(message) {
+            Handling::Now
         } else if is_gossip {
             let has_new_updates =
                 updates(message).any(|it| !is_permitted(&it) && !is_known(env, &it));
-            (false, has_new_updates)
+            if has_new_updates { Handling::Withhold } else { Handling::DropRest }
         } else {
-            // A message that has waited is no datagram any more, so its rule applies here.
+            // Some messages must not come by datagram. That is checked here, because a message
+            // that has waited no longer counts as a datagram.
             let may_be_datagram = matches!(rule(message).sources, Sources::Any | Sources::Known);
-            (false, may_be_datagram || via != Via::Datagram)
+            let has_valid_path = may_be_datagram || via != Via::Datagram;
+            if has_valid_path { Handling::Withhold } else { Handling::DropRest }
         };
         if is_gossip {
-            last_gossip = (is_whole, is_withheld);
+            last_gossip = handling;
         }
-        if is_withheld {
-            withheld.push(message.to_message());
-        }
-        if is_whole {
+        if handling == Handling::Now {
             permitted.push(message.to_message());
             continue;
         }
-        // Of any other message, only the permitted updates are handled now.
+        if handling == Handling::Withhold {
+            withheld.push(message.to_message());
+        }
         let updates = updates(message).filter(&is_permitted).map(UpdateRef::to_update);
         let updates = Vec::from_iter(updates);
         if !updates.is_empty() {

@@ -301,9 +301,11 @@ impl<S, T> StreamQueue<S, T> {
     /// Closes the oldest stream of the host with the most served ones, unless `newcomer` would then
     /// have more than that host. Returns whether a stream was closed.
     fn close_served(&mut self, newcomer: StreamHost, shares: &Shares, now: Instant) -> bool {
-        let only_unknown = !newcomer.is_member && self.has_many_unknown();
+        // Once unknown peers have used up their streams, they can only displace each other.
+        let spares_members = !newcomer.is_member && self.has_many_unknown();
         let can_close = |stream: &ServedStream<T>| {
-            now - stream.since >= MIN_SERVICE && !(only_unknown && stream.host.is_member)
+            let is_spared = spares_members && stream.host.is_member;
+            now - stream.since >= MIN_SERVICE && !is_spared
         };
         let served = self.served.iter().enumerate().filter(|(_, stream)| can_close(stream));
         let heaviest =
