@@ -26,6 +26,7 @@ pub(crate) struct Standby {
 }
 
 impl Standby {
+    /// Begins or ends the standby, and sends the change to the members that may take the lead.
     pub(crate) fn set(&mut self, env: &mut Env, members: &Members, is_on: bool) {
         if is_on == env.protocol.local_record().is_standby() {
             return;

@@ -37,8 +37,8 @@ impl Parcel {
         self.send_with(cx, to, frame.len(), need, |_| frame);
     }
 
-    /// Like [`send`](Self::send), for a frame of up to `len` bytes that names the need of its answer.
-    /// A datagram that arrives asks for no stream.
+    /// Like [`send`](Self::send), for a frame of up to `len` bytes that says how to send its
+    /// answer. If a datagram arrives, the answer needs no stream, so a datagram says `BestEffort`.
     pub(crate) fn send_with<F: AsRef<[u8]>>(
         &mut self,
         cx: &mut Context<'_>,
@@ -53,7 +53,8 @@ impl Parcel {
         if has_recent_copy || self.is_under_way() || self.has_arrived() {
             return;
         }
-        if !has_sent_datagram || need == Need::Reliable || cx.path(to).adds_cheap_copy(need) {
+        let needs_stream = !has_sent_datagram || need == Need::Reliable;
+        if needs_stream || cx.path(to).adds_cheap_copy(need) {
             self.send_copy(cx, to, encode(need).as_ref());
         }
     }

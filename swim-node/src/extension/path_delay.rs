@@ -26,9 +26,11 @@ impl PathDelay {
     /// Notes the first result of a request.
     pub(crate) fn record_result(&mut self, id: u64, took: Duration, was_repeated: bool) {
         if was_repeated {
+            // The path is slow, or a datagram was lost. Only a second result can show which.
             self.repeated.truncate(REMEMBERED - 1);
             self.repeated.push_front((id, took));
         } else if 2 * took < self.delay {
+            // The path has become faster, so the delay shrinks slowly.
             self.delay -= self.delay / 8;
         }
     }

@@ -16,11 +16,10 @@ impl OwnAddress {
     /// Returns whether packets to `address` always reach this node.
     pub(crate) fn is_reached_at(&self, address: &SocketAddr) -> bool {
         let is_loopback = address.ip().to_canonical().is_loopback();
-        *address == self.advertised
-            || *address == self.bound
-            || (self.bound.ip().is_unspecified()
-                && address.port() == self.bound.port()
-                && is_loopback)
+        let listens_on_all_interfaces = self.bound.ip().is_unspecified();
+        let is_own_loopback =
+            listens_on_all_interfaces && is_loopback && address.port() == self.bound.port();
+        *address == self.advertised || *address == self.bound || is_own_loopback
     }
 
     /// Returns whether packets to `address` may reach this node, because this host has the address.

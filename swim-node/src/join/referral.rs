@@ -81,7 +81,7 @@ impl Referrer {
         member.state.is_live().then(|| MessageRef::Reachability {
             node: member.id.as_str(),
             address: member.address,
-            // The message can get no new field.
+            // The message can get no new field, so this one carries the number of members.
             incarnation: receiver.members,
             answer: Some(Reachability::Reached),
         })
@@ -113,8 +113,8 @@ pub(crate) struct Referral {
 }
 
 impl Referral {
-    /// Returns true if an answer can stand for that of the seed. The member may reject this node or
-    /// many others, or have only the list of another seed that is alone.
+    /// Returns true if the member's answer can replace that of the seed. Its list can be too short:
+    /// the member may reject many nodes, or have joined another seed that has no cluster yet.
     pub(super) fn accepts(&self, answer: &Messages<'_>) -> bool {
         let is_rejection = |message: MessageRef<'_>| {
             matches!(
@@ -122,7 +122,8 @@ impl Referral {
                 MessageRef::Reachability { answer: Some(Reachability::Unreached(_)), .. }
             )
         };
-        answer.update_count() as u64 >= self.members && !answer.iter().any(is_rejection)
+        let has_whole_list = answer.update_count() as u64 >= self.members;
+        has_whole_list && !answer.iter().any(is_rejection)
     }
 }
 

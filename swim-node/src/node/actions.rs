@@ -67,7 +67,7 @@ impl NodeCore {
         // An earlier message of the datagram may have had the sender's leave. The protocol lists
         // such changes until they are published, which is after the last message.
         let is_still_live = *is_from_live_member && !env.protocol.has_changes();
-        // An answer to a live member needs no check.
+        // An answer to a live member needs no check, so it skips the queue of actions.
         let is_live =
             is_still_live || (origin.is_validated() && !joiner.is_former_address(env, from));
         env.protocol.handle_message_ref(*from, message, &mut |action| match action {
@@ -186,12 +186,12 @@ impl NodeCore {
             self.guard.contacts.handle_return(other, self.env.now);
             self.outbox.streams.handle_return(other);
         }
-        let is_new_run =
+        let starts_or_ends_run =
             matches!(event.kind, EventKind::Joined | EventKind::Died | EventKind::Left)
                 || event.reason == Reason::Restarted
                 || event.old_address.is_some();
         match &mut self.watcher {
-            Some(watcher) if is_new_run => watcher.note_change(self.env.now),
+            Some(watcher) if starts_or_ends_run => watcher.note_change(self.env.now),
             Some(watcher) if event.old_state != event.state => {
                 watcher.note_state(event.address, self.env.now);
             }

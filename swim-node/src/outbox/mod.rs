@@ -153,8 +153,8 @@ impl Outbox {
         self.reply(to, message, &mut Origin::Validated);
     }
 
-    /// Queues a message to a live member. If the last message of this kind was the same, `again` is
-    /// true, and the bytes of a `Gossip` are used again.
+    /// Queues a message to a live member. A gossip round sends the same `Gossip` to several
+    /// members. `again` is true for the later ones, which reuse the encoded bytes if possible.
     pub(crate) fn send_to_live(&mut self, to: SocketAddr, message: MessageRef<'_>, again: bool) {
         if !again || self.open.to == Some(to) || self.withheld_member.is_some() {
             return self.send(to, message);

@@ -194,6 +194,7 @@ impl Client {
         let now = cx.now();
         let Some(path) = cx.experience(from) else { return };
         path.record_answer(now);
+        // A result for a request that has ended is a second copy, or has come too late.
         let Some(request) = self.open.get(&id) else { return path.delay.record_duplicate(id) };
         if let Some(since) = request.measured_since() {
             path.delay.record_result(id, now - since, request.was_repeated());

@@ -49,7 +49,8 @@ impl Delivery {
                 if !is_silent {
                     send(cx, member, Body::Leaving);
                 }
-                cx.is_peer(member.as_str()) && (!is_silent || cx.is_sending_to(member))
+                let is_given_up = || is_silent && !cx.is_sending_to(member);
+                cx.is_peer(member.as_str()) && !is_given_up()
             });
             self.next_round = (!self.is_done()).then(|| now + ASK_INTERVAL);
         }

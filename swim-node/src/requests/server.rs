@@ -115,8 +115,11 @@ impl Server {
         // `seen` forgets IDs, also those that are still in use.
         let is_in_use = self.running.contains_key(&key) || self.results.contains_key(&key);
         if self.results.len() >= 2 * MAX_RESULTS {
-            // Even the rejections wait for streams. The member asks again.
-        } else if !self.seen.entry(key.0.clone()).or_default().insert(key.1) || is_in_use {
+            // There is no room even for a rejection. The member asks again.
+            return;
+        }
+        let is_new_id = self.seen.entry(request.from.clone()).or_default().insert(request.id);
+        if !is_new_id || is_in_use {
             self.handle_repetition(cx, &key, need);
         } else if is_full || cx.is_leaving() {
             self.store(cx, &key, BUSY, request.deadline);
@@ -124,8 +127,8 @@ impl Server {
         } else {
             self.running_bytes += bytes;
             self.running_ends.insert((request.deadline, key.clone()));
-            let (handler, received, deadline) =
-                (hash_name(&request.name), cx.now(), request.deadline);
+            let handler = hash_name(&request.name);
+            let (received, deadline) = (cx.now(), request.deadline);
             let confirmation = Confirmation::None;
             self.running
                 .insert(key, Running { handler, received, deadline, bytes, need, confirmation });
@@ -135,7 +138,9 @@ impl Server {
         }
     }
 
-    /// Frees a place in a member's window that a [slow handler](super::slow_handlers) holds.
+    /// A member sends only a window of unconfirmed requests, which leaves a
+    /// [slow handler](super::slow_handlers) idle. This confirms the newest such request, so that
+    /// the member sends another one.
     fn confirm_early(
         &mut self,
         cx: &mut Context<'_>,
@@ -148,13 +153,13 @@ impl Server {
             return;
         }
         let keys = (member.clone(), 0)..=(member.clone(), u64::MAX);
-        let own = self.running.range(keys.clone()).count();
+        let running_of_member = self.running.range(keys.clone()).count();
         let is_by_datagram = cx.path(member).is_short(estimate.answer_len);
-        let holds_place =
+        let is_unconfirmed =
             |it: &Running| it.handler == handler && it.confirmation == Confirmation::None;
-        if estimate.has_room(own, self.running_bytes, is_by_datagram)
+        if estimate.has_room(running_of_member, self.running_bytes, is_by_datagram)
             && let Some((key, newest)) =
-                self.running.range_mut(keys).rfind(|(_, it)| holds_place(it))
+                self.running.range_mut(keys).rfind(|(_, it)| is_unconfirmed(it))
         {
             let allowance = estimate.datagram_allowance(is_by_datagram);
             newest.confirmation = Confirmation::Early { allowance };
@@ -167,11 +172,12 @@ impl Server {
     fn has_too_many_unsent(&self, member: &MemberId, now: Instant) -> bool {
         // A member is not slow just because this node has let it send more.
         let has_early_backlog = self.early_backlog_end.is_some_and(|end| now < end);
-        let (results, bytes) = match self.waiting.contains_key(member) && !has_early_backlog {
+        let is_slow = self.waiting.contains_key(member) && !has_early_backlog;
+        let (max_results, max_bytes) = match is_slow {
             true => (MAX_RESULTS, MAX_RESULT_BYTES),
             false => (2 * MAX_RESULTS, MAX_UNSENT_BYTES - MAX_RESULT_BYTES),
         };
-        self.results.len() >= results || self.result_bytes > bytes
+        self.results.len() >= max_results || self.result_bytes > max_bytes
     }
 
     /// Answers a member that asks again, if its request runs or its result is stored.
@@ -210,8 +216,9 @@ impl Server {
             self.send_result(cx, key, Need::Reliable);
             return self.delivery.add(cx, &key.0);
         }
-        // Answers that have suddenly grown would flood a slow path. The member asks for them
-        // instead, at the pace of its window. Its pauses double, so it may not ask for a late one.
+        // An early confirmation assumes a short answer. Longer ones by datagram would flood a slow
+        // path, so they wait until the member asks again. A late answer does not wait: the member's
+        // pauses double, so it may not ask before its deadline.
         let has_grown =
             matches!(confirmation, Confirmation::Early { allowance } if len > allowance);
         let is_by_datagram = cx.path(&key.0).is_short(len);
@@ -219,7 +226,8 @@ impl Server {
         if has_grown && !is_by_datagram {
             self.early_backlog_end = Some(deadline);
         }
-        if !has_grown || !is_by_datagram || is_late {
+        let awaits_repetition = has_grown && is_by_datagram && !is_late;
+        if !awaits_repetition {
             self.send_result(cx, key, need);
         }
         self.confirm_early(cx, &key.0, handler, deadline - received);
@@ -271,8 +279,10 @@ impl Server {
     }
 
     fn store(&mut self, cx: &mut Context<'_>, key: &Key, result: Body<'_>, deadline: Instant) {
-        let (mut frame, has_run) = (frame::encode(key.1, result), result != BUSY);
+        let mut frame = frame::encode(key.1, result);
+        let has_run = result != BUSY;
         self.make_room(frame.len());
+        // Unsent results cannot be dropped. If they leave no room, the request fails.
         if has_run && self.result_bytes + frame.len() > MAX_UNSENT_BYTES {
             frame = frame::encode(key.1, Body::Result(Err(Decline::Failed)));
         }
@@ -290,11 +300,16 @@ impl Server {
         cx.wake_at(deadline);
     }
 
-    /// Checks so many long results. One that has arrived is never sent again, and so is dropped.
+    /// Checks the next `count` long results. One that has arrived is never sent again, and so is
+    /// dropped. One that is still on its way is checked again later.
     fn drop_arrived(&mut self, count: usize) {
         for _ in 0..count {
             let Some(entry) = self.long_results.pop_front() else { return };
-            match self.results.get(&entry.1).filter(|_| self.result_ends.contains(&entry)) {
+            if !self.result_ends.contains(&entry) {
+                // The result was dropped meanwhile.
+                continue;
+            }
+            match self.results.get(&entry.1) {
                 Some(it) if it.parcel.has_arrived() => self.drop_result(&entry),
                 Some(it) if it.parcel.is_waiting() || it.parcel.is_under_way() => {
                     self.long_results.push_back(entry);
@@ -376,11 +391,10 @@ impl Server {
             self.drop_arrived(self.long_results.len());
             self.next_sweep = (!self.long_results.is_empty()).then(|| now + SWEEP_PAUSE);
         }
-        let next = self.running_ends.first().into_iter().chain(self.result_ends.first());
-        next.map(|(end, _)| *end)
-            .chain(self.next_sweep)
-            .chain(self.delivery.handle_timeout(cx))
-            .min()
+        let running_end = self.running_ends.first().map(|(end, _)| *end);
+        let result_end = self.result_ends.first().map(|(end, _)| *end);
+        let next_delivery = self.delivery.handle_timeout(cx);
+        [running_end, result_end, self.next_sweep, next_delivery].into_iter().flatten().min()
     }
 
     #[cfg(feature = "model")]

@@ -157,7 +157,8 @@ impl OwnDeath {
         if self.is_lasting_minority(now) {
             self.recovered = Some(now);
         }
-        self.minority = is_minority.then(|| self.minority.unwrap_or(now));
+        let minority_since = self.minority.unwrap_or(now);
+        self.minority = is_minority.then_some(minority_since);
     }
 
     /// Returns true if a report of this node's death shows the view of the majority. `sender` is
