@@ -29,7 +29,7 @@ impl Joiner {
         let Some(StreamFailure { kind, reason }) = failure else { return };
         self.reachability.handle_no_answer(env, to);
         let is_plain = env.transport.authenticated_names(to).is_none();
-        // An agent with QUIC has no TCP port, or answers there in TLS.
+        // An agent with QUIC has no TCP port, or answers there in TLS. A datagram makes it log why.
         let may_use_quic = matches!(kind, FailureKind::NoListener | FailureKind::Rejected);
         if may_use_quic && was_request && is_plain {
             outbox.send_empty(to);
@@ -46,7 +46,7 @@ impl Joiner {
         kind: FailureKind,
     ) {
         if kind == FailureKind::Shortage {
-            // A member that was not asked has not failed to answer.
+            // This process could not send the request, so the wait for former members starts again.
             self.rejoin.handle_shortage(to, env.now);
             env.unlisted.prolong_wait(Duration::MAX, env.now);
         }
@@ -55,7 +55,7 @@ impl Joiner {
         }
     }
 
-    /// Returns whether the callers of `join` now need answers from other addresses.
+    /// Passes a failure to each join. Returns whether a call of `join` needs other addresses now.
     pub(super) fn note_failure(
         &mut self,
         to: SocketAddr,

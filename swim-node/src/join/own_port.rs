@@ -52,6 +52,7 @@ impl OwnPort {
     pub(super) fn record_no_answer(&mut self, env: &Env, member: SocketAddr) {
         let now = env.now;
         if self.state == State::InDoubt {
+            // The node withholds its record from now on, so the members should declare it dead.
             self.verdict_due = Some(now + env.protocol.tolerated_pause() + VERDICT_TIME);
         }
         self.reached_by.retain(|it| *it != member);
@@ -64,7 +65,8 @@ impl OwnPort {
         self.verdict_due = None;
     }
 
-    /// Records the ping of a member. Returns true if it shows that the port is open.
+    /// Records the ping of a member. Returns true if the port counts as open: this member found it
+    /// closed before, enough members reach it, or this node's death is overdue.
     pub(super) fn record_ping(&mut self, env: &Env, member: SocketAddr) -> bool {
         if !self.reached_by.contains(&member) {
             self.reached_by.push(member);

@@ -190,8 +190,8 @@ impl ReachabilityQuestion {
         self.next_question = None;
     }
 
-    /// Schedules the next question, because the member does not know the answer so far. If its
-    /// address is that of a load balancer, `listed` is a real member to ask instead.
+    /// Schedules the next question, because the member does not know the answer so far. Behind a
+    /// load balancer, `listed` is a real member to ask instead, unless a question has ever failed.
     fn handle_pending(&mut self, member: SocketAddr, listed: Option<SocketAddr>, now: Instant) {
         if self.member == Some(member) {
             self.is_asked = false;
@@ -203,8 +203,8 @@ impl ReachabilityQuestion {
         }
     }
 
-    /// Handles a "no" of the member that was asked. Asks `other` next, if there is another member
-    /// that may reach this node.
+    /// Stores and logs a "no", and schedules the next question. That goes to `other`, if there is
+    /// another member that may reach this node.
     fn handle_unreached(&mut self, unreached: Unreached, other: Option<SocketAddr>, now: Instant) {
         match self.member {
             Some(member) if member != unreached.member => return,
@@ -229,7 +229,8 @@ impl ReachabilityQuestion {
         self.unreached = Some((unreached, now));
     }
 
-    /// Handles an ack of the ping that went with the question.
+    /// Handles the ack of the ping that follows the question. If the question is still open, the
+    /// member is an older agent that ignores it, and the ack counts as a "yes".
     pub(super) fn handle_ack(&mut self, env: &mut Env, member: SocketAddr) {
         if self.is_unanswered(env.now) {
             // An older member cannot disprove the "no" of another one.
@@ -241,9 +242,8 @@ impl ReachabilityQuestion {
         }
     }
 
-    /// Handles a question that could not be sent or was not answered. Asks `other` next, if there
-    /// is another member.
-    fn handle_failure(&mut self, other: Option<SocketAddr>, now: Instant) {
+    /// Schedules another question after a pause, to `other` or else to the seed.
+    fn ask_again(&mut self, other: Option<SocketAddr>, now: Instant) {
         self.is_asked = false;
         self.has_failed = true;
         self.member = other.or(self.seed);
@@ -272,9 +272,10 @@ impl ReachabilityQuestion {
             self.handle_no_answer(env, member);
         }
         let Some(mut member) = self.start_question(env.now) else { return };
-        // The member may have moved, and the address of its bridge then leads to this node itself.
-        if !self.is_settled && self.seed != Some(member) && !has_live_member(&env.protocol, &member)
-        {
+        // The member may have moved. Two hosts can start with the same address of a network bridge,
+        // so its old address could lead to this node itself.
+        let is_gone = || self.seed != Some(member) && !has_live_member(&env.protocol, &member);
+        if !self.is_settled && is_gone() {
             member = other_member(env, member).or(self.seed).unwrap_or(member);
             self.member = Some(member);
         }
@@ -286,7 +287,7 @@ impl ReachabilityQuestion {
     /// Asks another member if the question to this one was not answered.
     pub(super) fn handle_no_answer(&mut self, env: &mut Env, to: SocketAddr) {
         if self.awaits(to) {
-            self.handle_failure(other_member(env, to), env.now);
+            self.ask_again(other_member(env, to), env.now);
         }
     }
 
@@ -299,66 +300,74 @@ impl ReachabilityQuestion {
         listed_addr: SocketAddr,
         answer: Reachability,
     ) -> Option<String> {
-        let now = env.now;
         let advertise_addr = env.protocol.local_record().address;
         if answer == Reachability::Reached && listed_addr == advertise_addr {
             self.reached_by = Some(from);
         }
-        if self.is_settled && !self.port.needs_question() {
+        let is_port_in_doubt = self.port.needs_question();
+        if self.is_settled && !is_port_in_doubt {
             return None;
         }
-        // While the port is in doubt, an answer can show that the member's ping has arrived. A
-        // rejection does so too, because a member rejects a node that it lists as dead.
-        let has_ping_arrived = match answer {
-            Reachability::Reached => self.is_settled,
-            Reachability::Unreached(reason) => reason == UnreachedReason::Rejected,
-            Reachability::Pending => false,
-        };
-        let reason = match answer {
-            _ if has_ping_arrived && self.port.needs_question() => {
-                // A question to a silent member would hold up those to all others.
-                let is_alive = |address: &SocketAddr| {
-                    env.protocol.record_at(address).is_some_and(|it| it.state == MemberState::Alive)
-                };
-                let blocked = self.port.blocked_member().filter(is_alive);
-                let next = blocked.or_else(|| other_member(env, from));
-                self.handle_failure(next, now);
-                if self.port.record_ping(env, from) {
-                    self.handle_open_port();
-                }
-                return None;
+        match answer {
+            Reachability::Reached if is_port_in_doubt && self.is_settled => {
+                self.handle_arrived_ping(env, from);
+            }
+            // A member that reaches this node rejects it nevertheless, if it lists it as dead.
+            Reachability::Unreached(UnreachedReason::Rejected) if is_port_in_doubt => {
+                self.handle_arrived_ping(env, from);
             }
             Reachability::Reached => {
                 log!(DEBUG, "the join is complete: {from} reaches this agent");
                 self.handle_reached(from);
-                return None;
             }
             Reachability::Pending => {
                 log!(DEBUG, "{from} checks whether it reaches this agent at {advertise_addr}");
                 // A load balancer could pass each question to another member.
                 let is_listed = has_live_member(&env.protocol, &from);
                 let listed = if is_listed { None } else { other_member(env, from) };
-                self.handle_pending(from, listed, now);
-                return None;
+                self.handle_pending(from, listed, env.now);
             }
-            Reachability::Unreached(UnreachedReason::NoAnswer) => {
-                self.port.record_no_answer(env, from);
-                UnreachedReason::NoAnswer
+            Reachability::Unreached(reason) => {
+                let unreached = Unreached { member: from, advertise_addr, listed_addr, reason };
+                return self.handle_no(env, unreached);
             }
-            Reachability::Unreached(reason) => reason,
+        }
+        None
+    }
+
+    /// Handles a member that has reached this node while its port is in doubt. That member may be
+    /// behind the same firewall, so the next question goes to another one.
+    fn handle_arrived_ping(&mut self, env: &mut Env, from: SocketAddr) {
+        // The member that found the port closed is asked first, unless it is silent by now. A
+        // question to a silent member would hold up those to all others.
+        let is_alive = |address: &SocketAddr| {
+            env.protocol.record_at(address).is_some_and(|it| it.state == MemberState::Alive)
         };
-        let unreached = Unreached { member: from, advertise_addr, listed_addr, reason };
+        let blocked = self.port.blocked_member().filter(is_alive);
+        let next = blocked.or_else(|| other_member(env, from));
+        self.ask_again(next, env.now);
+        if self.port.record_ping(env, from) {
+            self.handle_open_port();
+        }
+    }
+
+    /// Handles a "no". Returns its description if the join has failed because of it.
+    fn handle_no(&mut self, env: &mut Env, unreached: Unreached) -> Option<String> {
+        let Unreached { member, reason, .. } = unreached;
         let why = unreached.describe("it");
-        let is_unanswered = reason == UnreachedReason::NoAnswer;
-        let other = if is_unanswered { other_member(env, from) } else { None };
-        self.handle_unreached(unreached, other, now);
-        // A member that lists this node has answered the join before. So has an older agent that
-        // lists another node with this name.
-        let is_answered = match reason {
+        let mut next = None;
+        if reason == UnreachedReason::NoAnswer {
+            self.port.record_no_answer(env, member);
+            next = other_member(env, member);
+        }
+        self.handle_unreached(unreached, next, env.now);
+        let has_answered_join = match reason {
+            UnreachedReason::NoAnswer => true,
+            // An older agent answers the join even if it lists another node with this name.
             UnreachedReason::NameConflict => self.member.is_some(),
-            _ => is_unanswered,
+            _ => false,
         };
-        (!is_answered).then_some(why)
+        (!has_answered_join).then_some(why)
     }
 }
 
@@ -394,7 +403,7 @@ mod tests {
             question.handle_pending(seed, None, now);
             assert!(question.next_question() <= Some(now + PAUSES[1]));
         }
-        question.handle_failure(None, now);
+        question.ask_again(None, now);
         question.handle_pending(seed, None, now);
         assert_eq!(question.next_question(), Some(now + PAUSES[0]), "a new check starts");
     }

@@ -87,7 +87,8 @@ impl Referrer {
         })
     }
 
-    /// Chooses the member with the latest list, or notes that the `joining` node receives one.
+    /// If this seed is busy, returns the member that has last received its list of members.
+    /// Otherwise notes that the `joining` node receives a list of this many `members` now.
     fn choose(&mut self, joining: SocketAddr, members: u64, now: Instant) -> Option<Receiver> {
         self.receivers.retain(|it| {
             now - it.sent < MAX_AGE && it.referrals < PER_RECEIVER && it.address != joining

@@ -47,6 +47,7 @@ impl Joiner {
         is_due
     }
 
+    /// Lets [`Acceptance`] take its next step, and sends the questions that it returns.
     fn send_due_questions(
         &mut self,
         env: &mut Env,
@@ -61,12 +62,12 @@ impl Joiner {
             is_at_limit: env.protocol.held_count() + members.failed_count() >= self.max_members,
             may_ask: !self.is_in_first_join() && !self.reachability.port.is_closed(now),
         };
-        // A node with a full table has its cluster, and would reject the peer itself.
+        // A node with a full table has its cluster, and would reject a non-member itself.
         let has_room = live < self.max_members;
         let mut find = |group| match group {
             Group::Alive if !is_isolated => sample(alive(members), &mut env.random),
             Group::Unlisted if has_room => sample(unlisted(env, &self.seeds), &mut env.random),
-            Group::At(address) if has_room && is_missed(env, &address) => {
+            Group::At(address) if has_room && is_dead_or_unknown(env, &address) => {
                 vec![Candidate { address, name: None, may_join: true }]
             }
             _ => Vec::new(),
@@ -110,7 +111,8 @@ impl Joiner {
         self.acceptance.is_outside() || (!env.is_single_node() && self.rejection(env).is_some())
     }
 
-    /// Returns why this node is no part of its cluster, if that is because of a rejection.
+    /// Returns why the cluster rejects this node, if it does. During the first join, the answer to
+    /// the join shows that. Later, a poll normally decides.
     pub(crate) fn rejection(&self, env: &Env) -> Option<&Unreached> {
         if self.acceptance.is_outside() {
             return self.acceptance.cause();
@@ -127,8 +129,8 @@ impl Joiner {
         is_rejected.then_some(unreached)
     }
 
-    /// Handles the answer at the address of a former member, which releases the `delayed` messages.
-    /// There are none if another agent is there.
+    /// Handles the check of who runs at the address of a former member. `delayed` has the messages
+    /// that have waited for this check, and is empty if another agent runs there.
     pub(crate) fn handle_former_member(
         &mut self,
         address: SocketAddr,
@@ -142,7 +144,7 @@ impl Joiner {
         }
     }
 
-    /// Passes on the answer of a peer that lists a node of this name at `listed_addr`.
+    /// Passes a peer's answer to the poll. `NoAnswer` shows a closed port, and is no rejection.
     pub(super) fn handle_poll_answer(
         &mut self,
         env: &Env,
@@ -163,17 +165,17 @@ impl Joiner {
         self.acceptance.handle_reply(member, reply);
     }
 
-    /// Handles the ack of the ping that has followed a question.
+    /// Handles the ack of the ping that follows each question. The ack shows who has answered.
     pub(crate) fn handle_question_ack(&mut self, env: &mut Env, from: SocketAddr, name: &str) {
         let is_foreign = !env.was_member_at(name, without_scope(from));
-        let name = (name != env.own_name()).then(|| NameHash::of(name));
+        let name = if name == env.own_name() { None } else { Some(NameHash::of(name)) };
         self.acceptance.handle_ack(from, Responder { name, is_foreign }, env.now);
         self.reachability.handle_ack(env, from);
     }
 }
 
-/// Returns false if the member at an address is live, or has left. It answers for a moment then.
-fn is_missed(env: &Env, address: &SocketAddr) -> bool {
+/// A member that has left does not count, because it still answers for a moment.
+fn is_dead_or_unknown(env: &Env, address: &SocketAddr) -> bool {
     env.protocol.record_at(&without_scope(*address)).is_none_or(|it| it.state == MemberState::Dead)
 }
 
@@ -194,7 +196,7 @@ fn alive(members: &Members) -> Vec<Candidate> {
 fn unlisted(env: &Env, seeds: &SeedJoin) -> Vec<Candidate> {
     let mut found = Vec::new();
     let mut add = |address, name: Option<&str>, may_join| {
-        if is_missed(env, &address) {
+        if is_dead_or_unknown(env, &address) {
             found.push(Candidate { address, name: name.map(NameHash::of), may_join });
         }
     };

@@ -223,7 +223,7 @@ impl Acceptance {
         }
     }
 
-    /// Takes the steps that are due, and returns the questions to send.
+    /// Moves to the next phase, and returns the questions to send. `find` offers peers to ask.
     pub(super) fn check(
         &mut self,
         facts: Facts,
@@ -307,6 +307,8 @@ impl Acceptance {
         now >= self.since + window && now >= self.next_poll
     }
 
+    /// Starts a poll if too few members probe this node, or if a peer has answered without becoming
+    /// live. Returns the next phase.
     fn start_poll(
         &mut self,
         lacks_probes: bool,
@@ -330,6 +332,7 @@ impl Acceptance {
         members
     }
 
+    /// Adds the peers to the poll that have answered, and were not live within [`GRACE`] periods.
     fn add_answering(
         &mut self,
         poll: &mut Poll,
@@ -342,7 +345,8 @@ impl Acceptance {
         }
     }
 
-    /// Adds the peers that may reject this node too, until the poll has `size`.
+    /// Adds peers that may reject this node too, until the poll has `size`: first members that do
+    /// not probe this node, and then seeds and failed members.
     fn widen(
         &self,
         poll: &mut Poll,
@@ -352,7 +356,7 @@ impl Acceptance {
         now: Instant,
     ) {
         if self.recent_probers(now).count() < facts.others.min(MAX_PROBERS) {
-            // Another cluster must not keep the own members out of the poll.
+            // Peers of another cluster must not take the places of members, so they do not count.
             let foreign = poll.rejections().iter().filter(|it| it.is_foreign).count();
             let members = self.without_probers(find(Group::Alive), now);
             poll.fill(members, MAX_PEERS.min(size + foreign), now);
@@ -376,24 +380,14 @@ impl Acceptance {
         let Some(why) = rejections.first().map(|it| it.why.clone()) else {
             return if is_over { self.end_poll(&poll, now) } else { Phase::Asking(poll) };
         };
-        // A prober accepts this node, unless it has rejected it since. A foreign peer with the name
-        // of a prober is not that member.
-        let accepts = |name: &NameHash| rejections.iter().all(|it| it.is_foreign || it.by != *name);
-        let accepting = self.recent_probers(now).filter(accepts).count();
-        // One rejection usually shows a misconfigured peer. Several count if they are at least as
-        // many as the members that accept this node.
-        let is_outside = match rejections.len() {
-            _ if has_own_cluster(&rejections, accepting, facts) => false,
-            // Members that this node adds or reaps meanwhile do not show that anybody accepts it.
-            1 if was_outside => accepting == 0,
-            1 => accepting == 0 && facts.others <= 1 && shows_replacement(&why, facts),
-            // Only `MAX_PROBERS` are counted. At that limit, many more may accept this node.
-            rejecting => rejecting >= accepting && accepting < MAX_PROBERS,
-        };
+        let accepting = self.count_accepting(&rejections, now);
+        let is_outside = shows_outside(&rejections, accepting, was_outside, facts);
+        // One rejection usually shows a misconfigured peer.
         if !is_outside && rejections.len() == 1 {
             return if is_over { self.end_poll(&poll, now) } else { Phase::Confirming(poll) };
         }
-        // A further prober is the first sign of a return.
+        // This node stays rejected, so it asks again in rounds. The next round comes sooner if a
+        // further member probes this node, because the rejection may then be over.
         let probers = self.recent_probers(now).count();
         let pause = if probers > poll.probers { 1 } else { ROUND };
         if is_over && now >= poll.started + self.period * pause {
@@ -404,7 +398,15 @@ impl Acceptance {
         if is_outside { Phase::Outside(poll, why) } else { Phase::Disputed(poll, why) }
     }
 
-    /// Delays the next poll, more and more if the probes stay missing for another reason.
+    /// Counts the members that have lately probed this node, and have not rejected it. A peer of
+    /// another cluster can have the name of such a member, so its rejection is ignored.
+    fn count_accepting(&self, rejections: &[&Rejection], now: Instant) -> usize {
+        let accepts = |name: &NameHash| rejections.iter().all(|it| it.is_foreign || it.by != *name);
+        self.recent_probers(now).filter(accepts).count()
+    }
+
+    /// Ends a poll without a rejection by the cluster. Missing probes have another cause then, so
+    /// the pause before the next poll doubles. It stays short while a peer is silent.
     fn end_poll(&mut self, poll: &Poll, now: Instant) -> Phase {
         if self.since > poll.started {
             // The answers may be from before an absence.
@@ -461,12 +463,27 @@ pub(crate) fn log_outside(why: &Unreached) {
     );
 }
 
-/// Returns true if this node is in touch with its members, and most of them accept it. Foreign
-/// peers do not outvote those, unless this node's own limit explains their full tables.
+/// Returns true if `all` rejections, at least one, outweigh the `accepting` members.
+fn shows_outside(all: &[&Rejection], accepting: usize, was_outside: bool, facts: Facts) -> bool {
+    if has_own_cluster(all, accepting, facts) {
+        return false;
+    }
+    match all {
+        // Members that this node adds or reaps meanwhile do not show that anybody accepts it.
+        [_] if was_outside => accepting == 0,
+        // In a cluster of two, no second member can confirm the rejection.
+        [only] => accepting == 0 && facts.others <= 1 && shows_replacement(&only.why, facts),
+        // Only `MAX_PROBERS` are counted. At that limit, many more may accept this node.
+        _ => all.len() >= accepting && accepting < MAX_PROBERS,
+    }
+}
+
+/// Returns true if this node is in touch with its members, and most of them accept it. A peer that
+/// never was its member counts only if it reports a full table, and this node is at its limit too.
 fn has_own_cluster(rejections: &[&Rejection], accepting: usize, facts: Facts) -> bool {
-    let is_explained =
+    let are_both_full =
         |it: &Rejection| facts.is_at_limit && it.why.reason == UnreachedReason::TableFull;
-    let rejecting = rejections.iter().filter(|it| !it.is_foreign || is_explained(it)).count();
+    let rejecting = rejections.iter().filter(|it| !it.is_foreign || are_both_full(it)).count();
     // After a gap, the count of probers begins at zero. Without a rejection that counts, the node
     // still has its cluster.
     facts.others > 0 && !facts.is_cut_off && rejecting < accepting.max(1)

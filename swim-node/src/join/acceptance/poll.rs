@@ -108,7 +108,8 @@ impl Peer {
                 let is_first = now < self.started + PAUSES[0];
                 Step::Due(now + if is_first { PAUSES[0] } else { PAUSES[1] })
             }
-            // The peer has room, and the name is free. It may only lack the record of this node.
+            // The peer has room and the name is free, so it may only lack this node's record. The
+            // question is repeated with a join request, if this peer may get one.
             Reply::Rejected(why) if why.reason == UnreachedReason::Rejected && !self.joins => {
                 self.joins = self.candidate.may_join;
                 if self.joins { Step::Due(now) } else { Step::Answered }
@@ -244,7 +245,7 @@ impl Poll {
         }
     }
 
-    /// Handles the ack after a reply.
+    /// Accepts the reply of a peer, if the ack after it has the expected name.
     pub(super) fn handle_ack(&mut self, from: SocketAddr, responder: Responder, now: Instant) {
         let Some(peer) = self.peer_mut(from) else { return };
         let Step::Replied(reply) = &peer.step else { return };

@@ -18,9 +18,8 @@ impl SeedJoin {
         }
     }
 
-    /// Handles a request that brought no answer. A peer that only accepts the connection may be a
-    /// proxy without an agent behind it. It counts as down, but a load balancer may lead to
-    /// rejecting agents too.
+    /// Handles a request that brought no answer. It can delay the start of the cluster, and bring
+    /// the next SRV targets forward.
     pub(in crate::join) fn handle_failure(
         &mut self,
         to: SocketAddr,
@@ -28,7 +27,8 @@ impl SeedJoin {
         kind: FailureKind,
         now: Instant,
     ) {
-        // Each returned request explains one failure, although its address is unknown.
+        // This node does not answer a request that has come back to it. The address of that request
+        // is unknown, so it explains the next stream that ends without an answer.
         let is_own = kind == FailureKind::Unanswered && self.returned_requests > 0;
         if is_own {
             self.returned_requests -= 1;

@@ -106,7 +106,8 @@ impl LookupSchedule {
 
     /// Moves the next lookup to a random time, because the lost members are back.
     pub(super) fn handle_return(&mut self, pause: Duration, random: &mut Random, now: Instant) {
-        let soon = if pause > LOOKUP_IN_CLUSTER { pause / 2 } else { LOOKUP_AFTER_JOIN };
+        let is_multicast = pause > LOOKUP_IN_CLUSTER;
+        let soon = if is_multicast { pause / 2 } else { LOOKUP_AFTER_JOIN };
         self.next = self.next.map(|_| now + random.delay(soon));
     }
 

@@ -64,7 +64,7 @@ impl SeedJoin {
     }
 
     /// Returns the other seeds that have neither refused nor answered. A name without an address
-    /// counts, because a host without a network resolves none.
+    /// counts unless it is this host's own, because a host without a network resolves none.
     pub(crate) fn silent_seeds(&self) -> impl Iterator<Item = &String> {
         let silent = self.addresses.silent(|address| !self.silence.responsive.contains(address));
         silent
