@@ -60,7 +60,7 @@ impl Standby {
     }
 }
 
-/// After a longer silence, this node steps back anyway.
+/// Returns for how long a member can miss all updates. After that, this node steps back anyway.
 fn longest_silence(env: &Env) -> Duration {
     env.protocol.tolerated_pause() + 2 * env.protocol.probe_interval()
 }

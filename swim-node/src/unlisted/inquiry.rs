@@ -57,8 +57,8 @@ struct Item<'a> {
     age: Duration,
 }
 
-/// Returns true if a member in the state `own` takes the state that a peer reports.
-fn is_news(own: Fate, reported: Fate) -> bool {
+/// Returns true if a peer's report about a member replaces the state `own` that the asker has.
+fn accepts_report(own: Fate, reported: Fate) -> bool {
     match reported {
         Fate::Removed => own.is_expected(),
         // The member may have come back and failed since. Only `missed_leaves` rules that out.
@@ -95,27 +95,42 @@ fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
     }
 }
 
-/// Returns true if a question is about awaited members, and this node knows that they are absent.
+/// Returns true if the asker awaits members after its restart, and this node knows that they are
+/// absent. The asker then stops treating them as late.
 fn can_confirm(cx: &Context<'_>, question: &[u8]) -> bool {
-    let own = cx.unlisted();
     if !items(question).any(|it| it.fate == Fate::Awaited) {
         return false;
     }
-    // This node passes on no unconfirmed suspect, so the asker would wait for those in vain.
+    // A member that is live here will reach the asker. The exceptions are the suspects that have
+    // not answered since this node's own absence, because it does not pass those on.
     let withheld =
         BTreeSet::from_iter(cx.protocol().unconfirmed_suspects().map(|it| it.id.as_str()));
     let mut asked = items(question).filter(|it| !withheld.contains(it.name));
-    if asked.clone().any(|it| cx.record(it.name).is_some_and(|it| it.state.is_live())) {
+    let is_live = |asked: Item<'_>| cx.record(asked.name).is_some_and(|it| it.state.is_live());
+    if asked.clone().any(is_live) {
         return false;
     }
-    // A node without a data directory awaits nobody, but may have just restarted too.
-    let is_established = own.joined.is_some_and(|since| cx.now() - since >= cx.return_time());
-    // A stored death says nothing about a member that the asker has seen since.
-    let is_explained = |asked: Item<'_>| report(cx, asked).is_some_and(|it| it.age < asked.age);
+    let own = cx.unlisted();
+    // Another peer has confirmed the same to this node.
     if own.is_confirmed {
         return true;
     }
-    !own.is_starting() && (is_established || asked.all(is_explained))
+    // This node may have just restarted too. So it must have been in the cluster for long enough to
+    // meet any running member, or know that each one has ended since the asker last saw it.
+    let is_established = own.joined.is_some_and(|since| cx.now() - since >= cx.return_time());
+    let has_ended = |asked: Item<'_>| report(cx, asked).is_some_and(|it| it.age < asked.age);
+    !own.is_starting() && (is_established || asked.all(has_ended))
+}
+
+/// Adds an item, unless the frame would exceed `room` bytes. Its first item always fits.
+fn try_push_item(frame: &mut Vec<u8>, item: Item<'_>, room: usize) -> bool {
+    let len = frame.len();
+    push_item(frame, item);
+    let fits = frame.len() <= room || len == 1;
+    if !fits {
+        frame.truncate(len);
+    }
+    fits
 }
 
 fn push_item(frame: &mut Vec<u8>, Item { name, fate, age }: Item<'_>) {
@@ -140,7 +155,7 @@ fn items(mut bytes: &[u8]) -> impl Iterator<Item = Item<'_>> + Clone {
     })
 }
 
-fn has_questions(cx: &Context<'_>) -> bool {
+fn has_unlisted_questions(cx: &Context<'_>) -> bool {
     cx.unlisted().has_unseen() || !cx.unlisted().failed.is_empty()
 }
 
@@ -153,10 +168,7 @@ fn ask_about_listed(cx: &mut Context<'_>, peer: &MemberId) {
     let mut frame = vec![QUESTION];
     let (before, after) = names.split_at(random % names.len().max(1));
     for name in after.iter().chain(before) {
-        let len = frame.len();
-        push_item(&mut frame, Item { name, fate: Fate::Failed, age: Duration::MAX });
-        if frame.len() > room && len > 1 {
-            frame.truncate(len);
+        if !try_push_item(&mut frame, Item { name, fate: Fate::Failed, age: Duration::MAX }, room) {
             break;
         }
     }
@@ -166,7 +178,8 @@ fn ask_about_listed(cx: &mut Context<'_>, peer: &MemberId) {
 }
 
 impl Inquiry {
-    /// Asks a peer about the next members in turn.
+    /// Asks a peer about the unlisted members that fit into one question. The next question
+    /// continues after the last name of this one.
     fn ask(&mut self, cx: &mut Context<'_>, peer: &MemberId) {
         let is_urgent = cx.unlisted().has_awaited();
         let room = cx.max_datagram_frame();
@@ -181,19 +194,15 @@ impl Inquiry {
         let mut is_complete = true;
         let entries = cx.unlisted().table.after(&self.asked_until);
         for (name, entry) in entries.filter(|(_, entry)| is_wanted(entry.fate)) {
-            let len = frame.len();
             // After an outage, this node's verdict may be later than the member's removal. So the
             // age counts from the member's last return, and not from its death.
             let returned = cx.unlisted().failed.get(name).and_then(MemberView::last_return);
             let age = cx.now() - returned.unwrap_or(entry.since);
-            push_item(&mut frame, Item { name, fate: entry.fate, age });
-            let overflows = frame.len() > room && len > 1;
-            if overflows {
-                frame.truncate(len);
-            } else {
+            let fits = try_push_item(&mut frame, Item { name, fate: entry.fate, age }, room);
+            if fits {
                 last = name;
             }
-            if overflows || (!is_urgent && frame.len() >= SHORT_QUESTION) {
+            if !fits || (!is_urgent && frame.len() >= SHORT_QUESTION) {
                 is_complete = false;
                 break;
             }
@@ -205,6 +214,8 @@ impl Inquiry {
         }
     }
 
+    /// Answers a question with up to three frames: a confirmation that the awaited members are
+    /// absent, the states that the asker will accept, and the leaves that it has missed.
     fn answer(cx: &mut Context<'_>, peer: &MemberId, question: &[u8]) {
         if can_confirm(cx, question) {
             let _ = cx.deliver(peer, &[CONFIRMATION], Need::BestEffort);
@@ -214,9 +225,10 @@ impl Inquiry {
             if asked.fate == Fate::Failed {
                 missed_leaves::report(cx, asked.name, &mut leaves);
             }
-            match report(cx, asked).filter(|it| is_news(asked.fate, it.fate)) {
-                // It travels as an old failure, so that it still guards a change of keys. The leave
-                // is for an asker that ignores this failure.
+            match report(cx, asked).filter(|it| accepts_report(asked.fate, it.fate)) {
+                // The wire has no state `Expired`, but the asker takes an old failure for it.
+                // Unlike a leave, that keeps the member in its reports on encryption keys. The
+                // leave is for an asker that ignores the failure.
                 Some(item) if item.fate == Fate::Expired => {
                     push_item(&mut frame, Item { fate: Fate::Failed, ..item });
                     push_item(&mut frame, Item { fate: Fate::Left, ..item });
@@ -230,18 +242,19 @@ impl Inquiry {
         }
     }
 
+    /// Takes over the states that a peer reports. A failure beyond the retention has expired.
     fn handle_answer(&mut self, cx: &mut Context<'_>, peer: &MemberId, answer: &[u8]) {
-        let mut has_news = false;
+        let mut has_changed = false;
         for Item { name, mut fate, age } in items(answer) {
             if fate == Fate::Failed && age >= cx.unlisted().missing_retention {
                 fate = Fate::Expired;
             }
-            if cx.unlisted().fate(name).is_some_and(|own| is_news(own, fate)) {
-                has_news |= cx.unlisted_mut().resolve(name, fate, age);
+            if cx.unlisted().fate(name).is_some_and(|own| accepts_report(own, fate)) {
+                has_changed |= cx.unlisted_mut().resolve(name, fate, age);
             }
         }
-        // This peer probably knows about the others too.
-        if has_news && !self.asked_until.is_empty() {
+        // The question did not have room for all members. This peer probably knows the rest too.
+        if has_changed && !self.asked_until.is_empty() {
             self.ask(cx, peer);
         }
     }
@@ -264,10 +277,10 @@ impl Extension for Inquiry {
     }
 
     fn on_member(&mut self, cx: &mut Context<'_>, _: &MemberEvent) {
-        if has_questions(cx) {
+        if has_unlisted_questions(cx) {
             cx.wake_at(self.next_question.unwrap_or(cx.now()));
         }
-        // Not at once, because all members see a death at the same time.
+        // All members see a death at the same time, so they do not ask about it at once.
         if missed_leaves::has_questions(cx) {
             cx.wake_at(cx.now() + if missed_leaves::is_urgent(cx) { FIRST_PAUSE } else { PAUSE });
         }
@@ -279,7 +292,7 @@ impl Extension for Inquiry {
 
     fn on_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
         let has_listed = missed_leaves::has_questions(cx);
-        let has_any_question = has_listed || has_questions(cx);
+        let has_any_question = has_listed || has_unlisted_questions(cx);
         if !has_any_question || cx.members().live_count() <= 1 {
             return None;
         }

@@ -72,6 +72,8 @@ pub(super) fn report(cx: &Context<'_>, name: &str, frame: &mut Vec<u8>) {
     }
 }
 
+/// Applies the leaves that a peer reports. A member without an entry is left to the protocol. For
+/// the others, a leave overrides a death at the same or a lower incarnation.
 pub(super) fn handle_answer(cx: &mut Context<'_>, answer: &[u8]) {
     for Leave { name, incarnation, is_forced } in leaves(answer) {
         match cx.unlisted().table.get(name) {

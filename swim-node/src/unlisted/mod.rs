@@ -180,6 +180,7 @@ impl Unlisted {
         } else if event.old_state == Some(MemberState::Dead)
             && let Some(member) = last()
         {
+            // The protocol has reaped a dead member, which users still see as failed.
             self.add_failed(member.clone(), incarnation);
         }
     }
@@ -207,6 +208,7 @@ impl Unlisted {
         }
     }
 
+    /// Notes that a member has had this fate for `age`, in the table and for the data directory.
     fn set(
         &mut self,
         name: &str,
@@ -256,17 +258,18 @@ impl Unlisted {
         self.joined.is_none() || self.is_waiting()
     }
 
-    /// Ends the wait of a node that `is_ready`, if its time is over or it lacks no member.
+    /// Ends the wait for the members from before the restart, once this node `is_ready` and either
+    /// lacks none or has waited long enough. `is_in_touch` means that it reaches another member.
     pub(crate) fn follow_start(&mut self, is_ready: bool, is_in_touch: bool, now: Instant) {
         self.joined = is_ready.then(|| self.joined.unwrap_or(now));
-        // A node that was cut off before its restart has given up the others in error.
+        // This node may have been cut off before its restart, and have given up the others in
+        // error. So while it reaches nobody, it also waits for missing and failed members.
         let has_given_up_members = self.has_unseen() || self.table.count(Fate::Failed) > 0;
         let lacks_members = self.has_awaited() || (!is_in_touch && has_given_up_members);
-        let is_over = |wait: &mut Wait| {
-            wait.set_contact(is_ready && is_in_touch, now);
-            is_ready && (!lacks_members || wait.end() <= now)
-        };
-        let Some(wait) = self.wait.take_if(is_over) else { return };
+        let Some(wait) = &mut self.wait else { return };
+        wait.set_contact(is_ready && is_in_touch, now);
+        let is_over = is_ready && (!lacks_members || wait.end() <= now);
+        let Some(wait) = self.wait.take_if(|_| is_over) else { return };
         wait.log_end(&self.summary(&[Fate::Awaited]), now);
         self.has_changed = true;
         for (_, name) in Vec::from_iter(self.table.oldest(Fate::Awaited).cloned()) {
@@ -321,18 +324,19 @@ impl Unlisted {
         entry.and_then(|it| it.incarnation).is_some_and(|left| !has_restarted(left, incarnation))
     }
 
-    /// Returns true if a tombstone would override this incarnation, had a full table not reaped it.
+    /// Returns true if a member has died at this or a higher incarnation, so recently that it
+    /// should still have a tombstone. A full member table reaps tombstones early.
     pub(crate) fn has_just_died(&self, name: &str, incarnation: Incarnation) -> bool {
-        self.table.get(name).is_some_and(|it| {
-            matches!(it.fate, Fate::Failed | Fate::Expired)
-                && it.incarnation >= Some(incarnation)
-                && it.since > self.started
-                && self.clock.now() - it.since < self.tombstone_retention
-        })
+        let Some(entry) = self.table.get(name) else { return false };
+        let has_died = matches!(entry.fate, Fate::Failed | Fate::Expired)
+            && entry.incarnation >= Some(incarnation);
+        let is_after_start = || entry.since > self.started;
+        has_died && is_after_start() && self.clock.now() - entry.since < self.tombstone_retention
     }
 
-    /// Returns true if a former member without an entry has left or expired. This node has then
-    /// outlived hundreds of those, and has evicted no failure that it would still list.
+    /// Returns true if a former member without an entry can be taken for left or expired. That
+    /// holds once the table has evicted entries, unless one was a failure that would still be
+    /// listed.
     fn is_unknown_gone(&self, now: Instant) -> bool {
         let has_expired = |death| now - death >= self.failed_retention;
         self.has_evicted && self.evicted_death.is_none_or(has_expired)

@@ -67,7 +67,7 @@ impl Wait {
         self.contact = is_in_touch.then(|| self.contact.unwrap_or(now));
     }
 
-    /// Leaves out the time before `now` in which this node could not ask.
+    /// Prolongs the wait by `time`, in which this node could not ask. At most, it restarts `now`.
     pub(super) fn skip(&mut self, time: Duration, now: Instant) {
         for start in self.contact.iter_mut().chain([&mut self.started]) {
             *start += time.min(now - *start);
@@ -85,7 +85,7 @@ impl Wait {
         }
     }
 
-    /// Returns the time of the last attempt, unless that was made already.
+    /// Returns when the awaited members are asked for the last time, unless that is done.
     fn open_attempt(&self) -> Option<Instant> {
         let due = self.planned_end() - ANSWER_TIME;
         (self.last_attempt < due).then_some(due)

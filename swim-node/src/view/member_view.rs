@@ -202,6 +202,7 @@ impl MemberView {
         }
         if self.metadata != member.metadata {
             let mark = member.standby_mark();
+            // This node may have missed a brief standby. A new mark of its end then shows it.
             let has_ended = self.is_standby() || matches!(mark, StandbyMark::Ended(_));
             if mark != self.standby_mark && has_ended {
                 self.presence.record_end_of_standby();

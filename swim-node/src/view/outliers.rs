@@ -72,10 +72,12 @@ impl Path {
         let unanswered = self.unanswered.take();
         let was_relayed = matches!(unanswered, Some(Unanswered::Relayed(_)));
         match answer {
+            // A late answer shows that the pings of the unanswered probe were not lost.
             ProbeAnswer::Late if was_relayed => self.record_clean_probe(),
             ProbeAnswer::Late => {}
             ProbeAnswer::Relayed if was_relayed => self.unanswered = unanswered,
             ProbeAnswer::Relayed => self.unanswered = Some(Unanswered::Relayed(now)),
+            // No late answer has come before this one, so the earlier pings were lost.
             ProbeAnswer::Direct { .. } if unanswered.is_some() => {
                 self.record_partial_loss(WORST_PROBE, now);
             }
@@ -91,7 +93,8 @@ impl Path {
     }
 
     fn record_failed_probe(&mut self, now: Instant) {
-        // This is a further outage, and no probe was answered in between.
+        // The member has refuted after the last failed probe, and has answered no probe since. This
+        // second outage counts as a loss.
         if self.unanswered.take_if(|it| *it == Unanswered::Refuted).is_some() {
             self.record_partial_loss(WORST_PROBE, now);
         }
@@ -128,6 +131,7 @@ impl Path {
         self.unanswered.is_some() || (has_losses && now < self.expires)
     }
 
+    /// Returns true if the path may be turning bad: a loss was the last result, or several count.
     fn looks_bad(&self) -> bool {
         self.clean_probes == 0 || self.score > LOST_PING
     }
@@ -187,8 +191,8 @@ impl Outliers {
         }
     }
 
-    /// Notes a message from any member. An outage of this node that ends with it explains the
-    /// probes at its start and at its end.
+    /// Notes a message from any member. If it ends an outage of this node, the probes that have
+    /// failed before it or fail shortly after it say nothing about their targets.
     #[inline]
     pub(crate) fn record_message(&mut self, now: Instant, time: Time) {
         let outage = OUTAGE_INTERVALS * self.interval;
@@ -259,10 +263,14 @@ impl Outliers {
                 _ => {}
             }
         }
+        self.count_deaths(event, is_isolated, now);
+    }
+
+    fn count_deaths(&mut self, event: &MemberEvent, is_isolated: bool, now: Instant) {
+        let name = event.member.as_str();
+        let was_live = event.old_state.is_some_and(MemberState::is_live);
         match event.kind {
-            EventKind::Died
-                if !is_isolated && event.old_state.is_some_and(MemberState::is_live) =>
-            {
+            EventKind::Died if was_live && !is_isolated => {
                 let deaths = self.deaths.entry(name.to_owned()).or_default();
                 *deaths = Deaths { count: deaths.count.saturating_add(1), returned: None };
             }
@@ -271,8 +279,8 @@ impl Outliers {
                     deaths.returned.get_or_insert(now);
                 }
             }
-            // A leave that follows a death shows that the member did not fail, or was removed.
             EventKind::Left if event.old_state != Some(MemberState::Dead) => {}
+            // A leave that follows a death shows that the member did not fail, or was removed.
             EventKind::Left | EventKind::Forgotten => drop(self.deaths.remove(name)),
             _ => {}
         }

@@ -117,9 +117,9 @@ impl OwnDeath {
         self.must_step_back = true;
     }
 
-    /// Handles an event of another member. If the verdict of a minority proves wrong, this node was
-    /// the one that was cut off. It has then lost its quorum or its leader, and the others have
-    /// not.
+    /// Handles an event of another member. If this node declared a member dead while it was in a
+    /// minority, and that member refutes, this node was the one that was cut off. It then steps
+    /// back, because it has lost its quorum or its leader, and the others have not.
     pub(super) fn handle_event(&mut self, event: &MemberEvent, now: Instant) {
         if event.kind == EventKind::Died && event.reason != Reason::Crashed {
             self.has_minority_verdict = self.minority.is_some();
@@ -141,7 +141,8 @@ impl OwnDeath {
         is_due
     }
 
-    /// Follows a change of the members.
+    /// Notes whether this node is in a minority: at most half of the members are Alive in its view.
+    /// Members that were dead before the present trouble do not count.
     pub(super) fn update(&mut self, members: &Members, now: Instant) {
         let dead = members.count(MemberState::Dead);
         if !self.was_cut_off(now) {
@@ -174,7 +175,8 @@ impl OwnDeath {
         self.is_lasting_minority(now) || self.is_recent(self.recovered, now)
     }
 
-    /// A member that returns from its own outage spreads suspicions, which the others refute at once.
+    /// Returns true after a probe interval in a minority. A shorter time means nothing: a member
+    /// that returns from its own outage spreads suspicions, which the others refute at once.
     fn is_lasting_minority(&self, now: Instant) -> bool {
         self.minority.is_some_and(|since| now >= since + self.interval)
     }

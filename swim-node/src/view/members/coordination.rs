@@ -71,7 +71,8 @@ impl Members {
         if !is_first || !self.side_with(self.fewest_live(stable_for)).has_quorum(expected) {
             return false;
         }
-        // A node that takes over from a dead member needs its quorum without the suspects.
+        // A node that takes over from a dead member may be on a side that was cut off, where the
+        // other deaths follow soon. So it needs its quorum without the suspects.
         if self.is_successor(stable_for)
             && !self.side_with(self.count(MemberState::Alive)).has_quorum(expected)
         {
@@ -80,14 +81,14 @@ impl Members {
         !self.awaits_verdicts(stable_for) && !self.doubts_own_verdict(stable_for)
     }
 
-    /// Returns true if this node has just become the successor, among several deaths.
+    /// Returns true if a member before this node has just died, and is not the only recent death.
+    /// Further deaths may then follow within [`VERDICTS_TIME`], and end the quorum.
     fn awaits_verdicts(&self, stable_for: Duration) -> bool {
         let has_died = |it: &&MemberView| it.state == MemberState::Dead && it.age() < stable_for;
         self.is_successor(VERDICTS_TIME) && self.views().iter().filter(has_died).count() > 1
     }
 
-    /// Returns true if a member before this node has died within this time. This node may be on a
-    /// side that was cut off, where the other deaths follow soon. So suspects do not count then.
+    /// Returns true if a member whose name sorts before this node's has died within this time.
     fn is_successor(&self, within: Duration) -> bool {
         let mut earlier = self.views().iter().take_while(|member| *member.name < *self.local);
         earlier.any(|member| member.state == MemberState::Dead && member.age() < within)

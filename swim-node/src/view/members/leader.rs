@@ -21,10 +21,18 @@ pub(in crate::view) struct OwnIsolation {
     pub(in crate::view) tolerated_pause: Duration,
 }
 
+/// Returns how long a member waits for the lead after its standby, which ended `back_for` ago. The
+/// wait grows with the head start of the candidate that has been out of standby for `longest`. That
+/// candidate never waits, so some member always leads.
+fn wait_after_standby(back_for: Duration, longest: Duration) -> Duration {
+    longest.saturating_sub(back_for + TIE).saturating_mul(WAIT_PER_GAP)
+}
+
 impl Members {
+    /// Returns the first candidate by name that need not wait after a recent standby.
     pub(super) fn find_leader(&self, stable_for: Duration) -> Option<&MemberView> {
         let local = self.views().local();
-        // This node has seen no member for longer than it is live itself.
+        // This node cannot have seen any member live for longer than it is live itself.
         if local.live_for() < stable_for {
             return None;
         }
@@ -32,15 +40,12 @@ impl Members {
             return self.views().get(local.name()).filter(|it| !it.is_standby());
         }
         let mut longest = None;
-        self.candidates(stable_for).find(|member| {
-            let Some(back_for) = member.since_standby().filter(|it| *it < stable_for) else {
-                return true;
-            };
-            // This member's standby has just ended. Its wait grows with the head start of the
-            // candidate that is back for longest. That one never waits, so some member leads.
-            let longest = longest.get_or_insert_with(|| self.longest_without_standby(stable_for));
-            let gap = longest.saturating_sub(back_for + TIE);
-            back_for >= gap.saturating_mul(WAIT_PER_GAP)
+        self.candidates(stable_for).find(|member| match member.since_standby() {
+            Some(back_for) if back_for < stable_for => {
+                let find_longest = || self.longest_without_standby(stable_for);
+                back_for >= wait_after_standby(back_for, *longest.get_or_insert_with(find_longest))
+            }
+            _ => true,
         })
     }
 
@@ -53,7 +58,8 @@ impl Members {
         times.map(|time| time.unwrap_or(Duration::MAX)).max().unwrap_or_default()
     }
 
-    /// An isolated node may declare nobody dead, so the others would stay its leaders for good.
+    /// Returns true if this node has been isolated for so long that it counts only itself. It may
+    /// be unable to declare the others dead, and they would otherwise stay its leaders for good.
     fn is_last_survivor(&self, stable_for: Duration) -> bool {
         let (Some(isolation), Some(lease)) = (self.own_isolation, &self.lease) else {
             return false;

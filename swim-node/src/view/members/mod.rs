@@ -216,7 +216,7 @@ impl Members {
         self.views().live().map(MemberView::info)
     }
 
-    /// Returns any member, by a random number. Those that follow reaped ones are more likely.
+    /// Returns the first member from a random index on. So one after a free index is more likely.
     pub(crate) fn sample(&self, random: u64) -> &MemberView {
         let end = self.records.next_index().0;
         let first = (random % u64::from(end.max(1))) as u32;
