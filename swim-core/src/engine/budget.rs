@@ -38,13 +38,10 @@ impl Budget {
         }
     }
 
-    /// Takes one correction. Returns false when none is left.
     pub(crate) fn take_correction(&mut self) -> bool {
         take(&mut self.corrections)
     }
 
-    /// Takes one immediate probe of a member that others report as failed. Returns false when none
-    /// is left.
     pub(crate) fn take_reported_probe(&mut self) -> bool {
         take(&mut self.reported_probes)
     }

@@ -123,7 +123,8 @@ impl<P: Profile> Context<P> {
         }
     }
 
-    /// Returns the member to probe in this period.
+    /// Returns the member to probe in this period. The shared schedule decides first, then the turn
+    /// of the neighbours, then the probe order. A member promoted there goes before the neighbours.
     #[inline]
     pub(crate) fn target_of_period(&mut self, now: Time) -> Option<MemberIdx> {
         if let Some(member) = self.table.scheduled_target(now) {
@@ -164,7 +165,8 @@ impl<P: Profile> Context<P> {
         self.config.timers == Timers::Owned && self.config.mechanisms.deaf_guard
     }
 
-    /// Returns true if all members are relays of each probe, and count the pause from its pings.
+    /// Returns true if the cluster is so small that all members are relays of each probe. All have
+    /// then pinged a new suspect, so the tolerated pause counts from those pings.
     pub(crate) fn counts_from_first_ping(&self) -> bool {
         self.checks_verdicts() && self.table.others() <= self.config.indirect_probes + 1
     }
@@ -184,6 +186,7 @@ impl<P: Profile> Context<P> {
         self.config.timers == Timers::Owned && self.guards_against_isolation()
     }
 
+    /// Like [`detects_isolation`](Self::detects_isolation), also if the caller runs the timers.
     pub(crate) fn guards_against_isolation(&self) -> bool {
         self.config.mechanisms.deaf_guard && self.table.others() >= MIN_OTHERS
     }

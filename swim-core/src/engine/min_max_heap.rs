@@ -114,7 +114,6 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
         self.order.iter().map(|&(key, slot)| (key, self.slots[slot as usize].value))
     }
 
-    /// The key and value of an entry.
     pub(crate) fn get(&self, handle: Handle) -> Option<(K, V)> {
         let entry = self.slots.get(handle.slot as usize)?;
         self.is_held(handle).then(|| (self.key_at(entry.place as usize), entry.value))
@@ -125,7 +124,6 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
         self.order.iter_mut().for_each(|(key, _)| *key = change(*key));
     }
 
-    /// The value of an entry, mutable.
     pub(crate) fn value_mut(&mut self, handle: Handle) -> Option<&mut V> {
         self.is_held(handle).then(|| &mut self.slots[handle.slot as usize].value)
     }
@@ -150,6 +148,7 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
         self.free.push(slot);
         let (key, _) = self.order.swap_remove(place);
         if place < self.order.len() {
+            // The last entry has filled the gap, and may belong above or below it.
             self.put(place, self.order[place]);
             self.rise(place);
             self.sink(place);
@@ -157,7 +156,6 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
         (key, value)
     }
 
-    /// The key at a place in the tree.
     pub(crate) fn key_at(&self, place: usize) -> K {
         self.order[place].0
     }
@@ -218,9 +216,11 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
                 break;
             }
             self.swap(next, place);
-            if next <= 2 * place + 2 {
+            let is_child = next <= 2 * place + 2;
+            if is_child {
                 break;
             }
+            // The entry has skipped a level of the opposite order, and may belong on that level.
             let between = (next - 1) / 2;
             if self.is_above(between, next, first) {
                 self.swap(between, next);

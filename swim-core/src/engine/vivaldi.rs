@@ -150,23 +150,26 @@ impl Coordinates {
         let heights = self.height + f64::from(there.height_micros());
         // The force is the measured round trip minus the estimated one.
         let force = self.limit_force(round_trip - apart - heights);
+        // This node moves further if its own error is large, compared with the member's.
         let [own, theirs] = [self.error, there.error()].map(|error| error.max(LEAST_ERROR));
         let weight = CORRECTION * own / (own + theirs);
-        self.error += weight * ((force.abs() / round_trip).min(1.0) - self.error);
+        let relative_error = (force.abs() / round_trip).min(1.0);
+        self.error += weight * (relative_error - self.error);
         if apart < 1.0 {
             // The positions are the same to a microsecond, so any direction separates them.
             apart = heights;
             away = direction(&mut self.rng).map(|along| along * apart);
         }
         let step = weight * force;
-        let near = apart.recip();
+        let per_distance = apart.recip();
         // The position takes the whole force, the height a part in proportion to its share of the
         // distance. Once positions match the distances between sites, the remaining force is the
         // delay of the access links.
         for (along, away) in self.position.iter_mut().zip(away) {
-            *along = ((*along + step * near * away) * (1.0 - GRAVITY)).clamp(-MOST, MOST);
+            *along = ((*along + step * per_distance * away) * (1.0 - GRAVITY)).clamp(-MOST, MOST);
         }
-        self.height = (self.height + step * (heights * near).min(1.0)).clamp(LEAST_HEIGHT, MOST);
+        let height_share = (heights * per_distance).min(1.0);
+        self.height = (self.height + step * height_share).clamp(LEAST_HEIGHT, MOST);
     }
 
     /// Limits a force to [`OUTLIER`] times the usual one, which is the median.

@@ -94,8 +94,8 @@ impl<P: Profile> Engine<P> {
         self.arm_sync(now, out);
     }
 
-    /// Asks a peer for the records of all its live members that are not confirmed here. The
-    /// comparison beside it brings the peer's tombstones.
+    /// Asks a peer for the records of the members that this node has not confirmed since its
+    /// absence. The answer covers only live members, so a comparison brings the tombstones.
     pub(crate) fn request_unconfirmed<O: Output<P>>(&mut self, peer: MemberIdx, out: &mut O) {
         // A digest of one bucket covers the whole view. The peer sends each member that is not in
         // the digest.
@@ -202,10 +202,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Merges the records that differ and sends those that the other side wants.
-    ///
-    /// A member that only the other side holds as live receives its record and refutes it. If the
-    /// other side reports the failure of a member that is live here, this node probes the member.
+    /// Merges the records that differ. Answers with those that the other side wants or has in an
+    /// outdated version.
     pub(crate) fn handle_delta<O: Output<P>>(
         &mut self,
         now: Time,
@@ -218,30 +216,10 @@ impl<P: Profile> Engine<P> {
         let limit = self.membership.incarnation_limit.alive;
         let mut answer = Vec::new();
         for update in own_last(self.cx.table.me, limit, updates) {
-            let rumor = update.rumor;
-            if self.is_reported_failure(&rumor) {
-                self.probe_reported(now, &origin, &rumor, out);
-                continue;
-            }
-            let outcome = self.merger(out).apply(now, &origin, update);
-            let is_gone = !self.cx.table.is_live(rumor.member);
-            // The other side still suspects a member that has died or left here. It needs that
-            // record only at an equal incarnation. It would find a lower one outdated, and the two
-            // sides would answer each other without end.
-            let missed_end = rumor.state == MemberState::Suspect
-                && is_gone
-                && self.incarnation_of(rumor.member) == Some(rumor.incarnation);
-            // An unconfirmed member is sent as a question, which two returning nodes would exchange
-            // without end.
-            let has_newer_record =
-                outcome == MergeOutcome::Outdated && !self.cx.table.is_unconfirmed(rumor.member);
-            if !has_newer_record && !missed_end {
-                continue;
-            }
-            answer.push(self.full_rumor(rumor.member));
-            // The member may be alive, as the other side reports. It can then refute this record.
-            if is_gone && !missed_end && self.cx.take_correction() {
-                self.gossiper(out).send_record(rumor.member, Dest::Member(rumor.member));
+            if self.is_reported_failure(&update.rumor) {
+                self.probe_reported(now, &origin, &update.rumor, out);
+            } else if let Some(record) = self.merge_delta_update(now, &origin, update, out) {
+                answer.push(record);
             }
         }
         self.add_wanted(wanted, &mut answer);
@@ -249,6 +227,37 @@ impl<P: Profile> Engine<P> {
         answer.sort_unstable_by_key(|rumor| rumor.member);
         answer.dedup_by_key(|rumor| rumor.member);
         self.send_delta(source, &answer, &[], out);
+    }
+
+    /// Merges one update of a `Delta`. Returns this node's record if the other side needs it.
+    fn merge_delta_update<O: Output<P>>(
+        &mut self,
+        now: Time,
+        origin: &UpdateOrigin<P::Address>,
+        update: &mut Update<P>,
+        out: &mut O,
+    ) -> Option<Rumor> {
+        let Rumor { member, state, incarnation, .. } = update.rumor;
+        let outcome = self.merger(out).apply(now, origin, update);
+        let is_gone = !self.cx.table.is_live(member);
+        // The other side still suspects a member that has died or left here. A record at a lower
+        // incarnation would be outdated there, and the two would answer each other without end.
+        let has_missed_end = state == MemberState::Suspect
+            && is_gone
+            && self.incarnation_of(member) == Some(incarnation);
+        // After an absence, an unconfirmed member is sent at incarnation 0. Two returning nodes
+        // would exchange that without end.
+        let has_newer_record =
+            outcome == MergeOutcome::Outdated && !self.cx.table.is_unconfirmed(member);
+        if !has_newer_record && !has_missed_end {
+            return None;
+        }
+        let record = self.full_rumor(member);
+        // The member may be alive, as the other side reports. It can then refute this record.
+        if is_gone && !has_missed_end && self.cx.take_correction() {
+            self.gossiper(out).send_record(member, Dest::Member(member));
+        }
+        Some(record)
     }
 
     /// Returns true if an update reports the failure of a member that is live here. The other side
@@ -289,6 +298,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
+    /// Adds the records of the live members whose [short versions](Self::short_version) are wanted.
     fn add_wanted(&self, wanted: &[u32], answer: &mut Vec<Rumor>) {
         if wanted.is_empty() {
             return;
@@ -326,6 +336,7 @@ impl<P: Profile> Engine<P> {
         })
     }
 
+    /// The 32 bits that stand for a member's record in a digest.
     fn short_version(&self, member: MemberIdx) -> u32 {
         (self.cx.table.version(member) >> 32) as u32
     }

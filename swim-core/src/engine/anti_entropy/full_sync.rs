@@ -41,8 +41,9 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let is_answer = self.membership.join.take_answer(source.address);
-        // A joining node need not gossip a view to the cluster that sent it.
-        let spread = !is_answer || self.cx.table.others() > 0;
+        // A node that joins without members need not gossip the view to the cluster that sent it.
+        let joins_alone = is_answer && self.cx.table.others() == 0;
+        let spread = !joins_alone;
         let origin = UpdateOrigin { source: *source, reason: Reason::AntiEntropy, spread };
         let limit = self.membership.incarnation_limit.alive;
         let mut up_to_date: Vec<MemberIdx> = Vec::with_capacity(updates.len());
@@ -91,8 +92,7 @@ impl<P: Profile> Engine<P> {
         self.cx.table.known().filter(|(member, _)| !self.cx.table.is_unconfirmed(*member))
     }
 
-    /// The record of a member with its profile. This function reports a gossiped suspicion without
-    /// accusers as Suspect, but [`rumor_about`] reports it as Alive.
+    /// The record of a member with its address and metadata, as anti-entropy sends it.
     pub(crate) fn full_rumor(&self, member: MemberIdx) -> Rumor {
         if self.cx.table.is_unconfirmed(member) {
             return question(member);
@@ -101,6 +101,7 @@ impl<P: Profile> Engine<P> {
         let mut rumor =
             rumor_about(member, &self.cx.table, suspicions, &self.membership.forced_leaves);
         rumor.with_profile = true;
+        // A suspicion from a full sync has no accuser. Gossip sends it as Alive, but this does not.
         if suspicions.has_no_accuser(member) && !suspicions.is_local(member) {
             rumor.state = MemberState::Suspect;
         }

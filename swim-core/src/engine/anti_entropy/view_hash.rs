@@ -35,7 +35,6 @@ impl ViewHash {
         self.whole = self.whole.wrapping_sub(version);
     }
 
-    /// The hash of the whole view.
     pub(crate) fn whole(&self) -> u64 {
         self.whole
     }

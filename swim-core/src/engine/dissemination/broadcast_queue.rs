@@ -39,7 +39,9 @@ impl Priority {
     #[inline]
     pub(crate) fn new(calm: bool, sent: u32, queued: u64) -> Self {
         let sent = u64::from(sent.min(MOST_SENT)) << SENT_SHIFT;
-        Self(if calm { CALM } else { 0 } | sent | (LAST_QUEUED - (queued & LAST_QUEUED)))
+        let calm = if calm { CALM } else { 0 };
+        let newest_first = LAST_QUEUED - (queued & LAST_QUEUED);
+        Self(calm | sent | newest_first)
     }
 
     /// Returns true if the update can wait, unlike a refutation.
@@ -55,7 +57,8 @@ impl Priority {
     /// The priority after `more` was added to the transmissions.
     #[inline]
     pub(crate) fn after(self, more: u32) -> Self {
-        Self::new(self.is_calm(), self.sent() + more, LAST_QUEUED - (self.0 & LAST_QUEUED))
+        let queued = LAST_QUEUED - (self.0 & LAST_QUEUED);
+        Self::new(self.is_calm(), self.sent() + more, queued)
     }
 }
 
@@ -158,11 +161,12 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
             return;
         }
         let Some(record) = self.cx.table.get(member) else { return };
-        let same = record.incarnation == rumor.incarnation
+        let is_same_update = record.incarnation == rumor.incarnation
             && record.state() == rumor.state
             && self.membership.forced_leaves.of(member) == rumor.removed();
         let Some((priority, mut entry)) = self.queued_update(member) else { return };
-        if !same || !priority.is_calm() || entry.repeated_in == message {
+        let is_refutation = !priority.is_calm();
+        if !is_same_update || is_refutation || entry.repeated_in == message {
             return;
         }
         entry.repeated_in = message;
@@ -197,17 +201,16 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.enqueue_sent(now, member, None, false, sent);
     }
 
-    /// The part of the retransmit limit that a member's update uses. With named timers, a
-    /// suspicion needs only half: a member that misses it accepts the death anyway.
-    ///
-    /// This node's leave has no limit until it is complete. Members that do not know this node yet
-    /// ignore it, and may add this node just afterwards. With named timers, the limit always
-    /// applies, because the caller may not fire the timer that completes the leave.
+    /// Returns the retransmit limit of a member's update. It is `limit`, with two exceptions.
     pub(crate) fn limit_of(&self, member: MemberIdx, limit: u32) -> u32 {
         let has_own_timers = self.cx.config.timers == Timers::Owned;
+        // Members that do not know this node yet ignore its leave, and may add it just afterwards.
+        // So the leave is gossiped until a timer completes it. A caller that runs the timers may
+        // never fire that one.
         if member == self.cx.table.me && has_own_timers && self.membership.is_leaving() {
             return u32::MAX;
         }
+        // If the caller runs the timers, a member that misses a suspicion accepts the death anyway.
         let gossiped_suspicion = self.cx.table.state(member) == Some(MemberState::Suspect)
             && !self.suspicions.is_local(member);
         let needs_only_half =
@@ -215,7 +218,6 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         if needs_only_half { SENT * (limit / SENT).div_ceil(2) } else { limit }
     }
 
-    /// The update of `member` in the queue, if there is one.
     pub(crate) fn queued_update(&self, member: MemberIdx) -> Option<QueuedUpdate> {
         self.dissemination.queue.get(self.cx.table.get(member)?.queued)
     }
@@ -239,7 +241,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.dissemination.queue.remove(std::mem::replace(&mut record.queued, NOT_QUEUED));
     }
 
-    /// Sets the age of an update that has just arrived. Ages follow the updates as evidence.
+    /// Sets the age of an update that was queued in this round. The age arrives in a separate
+    /// `Evidence` message, just after the `Gossip`.
     pub(crate) fn handle_age(&mut self, member: MemberIdx, age: u8) {
         let Some(slot) = self.cx.table.get(member).map(|record| record.queued) else { return };
         let round = self.dissemination.queue.round;

@@ -33,7 +33,6 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.send_rumors(Dest::Member(target));
     }
 
-    /// Sends one update.
     pub(crate) fn send_rumor(&mut self, rumor: Rumor, to: Dest<P::Address>) {
         self.send_by_working_path(to, Message::Gossip(&[rumor]));
     }
@@ -51,8 +50,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.send_rumor(rumor, to);
     }
 
-    /// Sends the death of a crashed member to a `source` that takes it for live. Only the watcher
-    /// has the evidence, so a member that has missed the gossip would wait for the tolerated pause.
+    /// Corrects a `source` that takes a crashed member for live. It has missed the gossip of the
+    /// crash and cannot see the evidence itself, so it would wait for the whole tolerated pause.
     #[inline]
     pub(crate) fn send_missed_crash(&mut self, member: MemberIdx, source: &Source<P::Address>) {
         if self.suspicions.crashed.contains(&member)
@@ -91,8 +90,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     /// members.
     pub(crate) fn answer_and_announce(&mut self, now: Time, to: &Source<P::Address>) {
         let me = self.cx.table.me;
-        // Answers are limited, because a member could accuse this node without end. With named
-        // timers, the caller runs the periods, and answers are not limited.
+        // A member could accuse this node without end, so each period has a limit of answers. It
+        // does not apply if the caller runs the periods (`Timers::Named`).
         if self.cx.config.timers == Timers::Named || self.cx.budget.take_correction() {
             self.send_own_record_back(to);
         }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::Gossiper;
-use super::piggyback::{Filled, Room};
+use super::piggyback::Room;
 use crate::engine::Engine;
 use crate::engine::membership::sample::Sample;
 use crate::engine::message::{Dest, MemberIdx, Message};
@@ -22,6 +22,15 @@ const MOST_DATAGRAMS: usize = 4;
 /// An empty queue frees its memory if it once held this many updates, as after a mass join. A
 /// shorter queue keeps its memory, so that gossip does not allocate.
 const RARE_QUEUE: usize = 512;
+
+/// The datagram that a round has sent to its previous target.
+#[derive(Default)]
+struct LastSent {
+    bytes_left: usize,
+    /// Number of further targets that get the same updates, because these are the whole queue.
+    repeats: u32,
+    by_datagram: bool,
+}
 
 impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     /// Brings the next gossip round forward, at most once in an interval.
@@ -57,51 +66,26 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
 }
 
 impl<P: Profile> Engine<P> {
-    /// Sends the next updates of the queue to `fanout` random members.
+    /// Sends the next queued updates and user events to `fanout` members, and arms the next round.
     pub(crate) fn gossip_round<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.dissemination.queue.round = self.dissemination.queue.round.wrapping_add(1);
         self.dissemination.queue.last_round = now;
         self.send_backlog(now, out);
-        let targets = if self.dissemination.queue.len() == 0 && self.user_events.has_waiting() {
-            self.next_event_targets()
-        } else {
-            self.round_targets(now)
-        };
+        let has_only_events = self.dissemination.queue.len() == 0 && self.user_events.has_waiting();
+        let targets =
+            if has_only_events { self.next_event_targets() } else { self.round_targets(now) };
         // After a healed partition or a mass join, one datagram for each target would take too many
         // rounds.
         let datagrams = (self.dissemination.queue.len() / LONG_QUEUE).clamp(1, MOST_DATAGRAMS);
-        let mut bytes_left = 0;
-        // If the whole queue fits into one datagram, the next `repeats` targets get it unchanged.
-        let mut repeats = 0;
-        let mut last_by_datagram = false;
+        let mut last = LastSent::default();
         for &target in targets.iter() {
-            let by_datagram = !self.detection.stream_fallback.only_streams_reach(&self.cx, target);
-            if datagrams > 1 {
+            let bytes_left = if datagrams > 1 {
                 let room = self.room_beside(0, true);
-                bytes_left = self.gossiper(out).send_datagrams(target, datagrams, room);
+                self.gossiper(out).send_datagrams(target, datagrams, room)
             } else {
-                let is_repeated = repeats > 0;
-                if is_repeated {
-                    repeats -= 1;
-                    self.gossiper(out).count_whole_queue_as_sent(repeats);
-                } else {
-                    let room = self.room_beside(0, true);
-                    Filled { bytes_left, repeats, .. } =
-                        self.gossiper(out).fill(None, usize::MAX, room);
-                }
-                let is_one_message =
-                    self.dissemination.rumors.len() <= self.cx.config.max_piggyback;
-                let can_reuse_bytes =
-                    is_repeated && is_one_message && by_datagram && last_by_datagram;
-                if can_reuse_bytes {
-                    self.cx.stats.messages_sent += 1;
-                    let gossip = Message::Gossip(&self.dissemination.rumors[..]);
-                    out.send_again(&self.cx.table.profiles, Dest::Member(target), gossip);
-                } else {
-                    self.gossiper(out).send_rumors(Dest::Member(target));
-                }
-                last_by_datagram = by_datagram;
-            }
+                self.send_one_datagram(target, &mut last, out);
+                last.bytes_left
+            };
             let room = self.room_for_events(bytes_left);
             self.gossip_events(Dest::Member(target), room, out);
         }
@@ -111,6 +95,33 @@ impl<P: Profile> Engine<P> {
             self.dissemination.queue.heap.give_back(RARE_QUEUE);
         }
         self.arm_gossip(now, out);
+    }
+
+    /// Sends one datagram of updates to a target of a round. A short queue fits into it whole, so
+    /// the next targets get the same updates, and if possible the same encoded bytes.
+    #[inline(always)]
+    fn send_one_datagram<O: Output<P>>(&mut self, to: MemberIdx, last: &mut LastSent, out: &mut O) {
+        let by_datagram = !self.only_streams_reach(to);
+        let is_repeated = last.repeats > 0;
+        if is_repeated {
+            last.repeats -= 1;
+            self.gossiper(out).count_whole_queue_as_sent(last.repeats);
+        } else {
+            let room = self.room_beside(0, true);
+            let filled = self.gossiper(out).fill(None, usize::MAX, room);
+            last.bytes_left = filled.bytes_left;
+            last.repeats = filled.repeats;
+        }
+        let is_one_message = self.dissemination.rumors.len() <= self.cx.config.max_piggyback;
+        let can_reuse_bytes = is_repeated && is_one_message && by_datagram && last.by_datagram;
+        if can_reuse_bytes {
+            self.cx.stats.messages_sent += 1;
+            let gossip = Message::Gossip(&self.dissemination.rumors[..]);
+            out.send_again(&self.cx.table.profiles, Dest::Member(to), gossip);
+        } else {
+            self.gossiper(out).send_rumors(Dest::Member(to));
+        }
+        last.by_datagram = by_datagram;
     }
 
     /// Picks the members for a round. After a mass failure, suspects are left out if possible,
@@ -157,7 +168,6 @@ impl<P: Profile> Engine<P> {
         Room::new(&self.cx.config, used, evidence, self.user_events.has_waiting())
     }
 
-    /// Returns true if updates or user events wait to be gossiped.
     pub(crate) fn has_gossip(&self) -> bool {
         self.dissemination.queue.len() > 0 || self.user_events.has_waiting()
     }

@@ -59,9 +59,11 @@ pub(crate) const MISFITS: usize = 4;
 /// Maximum queued updates that are tried all at once.
 const SHORT_QUEUE: usize = 64;
 
-/// The update that other members receive about `member`. A suspicion that is local or has no
-/// accuser is sent as Alive. A confirmed death is sent as Dead while it is still being checked.
-/// An unconfirmed member is sent as a [`question`] in place of Alive.
+/// The update that other members receive about `member`. It differs from the record in three cases:
+///
+/// - A suspicion that is only local, or has no accuser, is sent as Alive.
+/// - A gossiped crash is sent as Dead as soon as the member's host has refused this node too.
+/// - An Alive member that this node has not confirmed since its absence is sent as a [`question`].
 #[inline(always)]
 pub(crate) fn rumor_about<P: Profile>(
     member: MemberIdx,
@@ -105,8 +107,8 @@ pub(crate) fn rumor_about<P: Profile>(
 }
 
 impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
-    /// Sends waiting updates together with a probe message, which leaves `room` apart from this
-    /// node's name.
+    /// Sends `first` and queued updates in the datagram of a ping or an ack. `room` is what that
+    /// message leaves free, before this node's name in it is counted.
     pub(crate) fn piggyback(
         &mut self,
         first: Option<Rumor>,
@@ -159,7 +161,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         bytes_left
     }
 
-    /// Moves the next updates from the queue into the buffer, which may have the update `first`.
+    /// Moves the next updates from the queue into the buffer, until that has `max` or is full. The
+    /// buffer already has `first`. Call [`requeue_taken`](Self::requeue_taken) afterwards.
     fn take_next(&mut self, first: Option<Rumor>, max: usize, mut room: Room) -> Filled {
         let retransmit_limit = self.cx.retransmit_weight();
         let mut misfits = 0;
@@ -217,6 +220,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
                 self.dissemination.rumors.clear();
                 return None;
             }
+            // The message can be repeated until the first of its updates reaches its limit.
             repeats = repeats.min((weight_left - 1) / SENT);
         }
         self.count_whole_queue_as_sent(repeats);
@@ -261,7 +265,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         rumors.iter().position(overflows).unwrap_or(rumors.len())
     }
 
-    /// Adds an update to the buffer. Returns false if there is no room for it.
+    /// Adds an update to the buffer. Returns false if there is no room for it, or if it needs its
+    /// accusers and the datagram cannot carry them.
     #[inline(always)]
     pub(crate) fn put(&mut self, rumor: &Rumor, room: &mut Room) -> bool {
         let rumors = &self.dissemination.rumors;

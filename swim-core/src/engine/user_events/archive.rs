@@ -121,10 +121,10 @@ impl<B: Body> Archive<B> {
         is_needed: impl Fn(Time, &ArchivedEvent<B>) -> bool,
     ) -> Option<(Stamp, bool)> {
         // The oldest body stays while members need it, but not beyond the limits of a burst.
-        let is_over = self.arrivals.len() >= MAX_BURST_BODIES
+        let is_at_burst_limit = self.arrivals.len() >= MAX_BURST_BODIES
             || self.bytes + OVERHEAD + len > MAX_BURST_BYTES;
         if let Some((arrived, oldest)) = self.next_to_drop(len).next()
-            && (is_over || !is_needed(arrived, oldest))
+            && (is_at_burst_limit || !is_needed(arrived, oldest))
         {
             return self.arrivals.front().map(|&(_, stamp)| (stamp, false));
         }
@@ -176,14 +176,13 @@ impl<B: Body> Archive<B> {
         self.floor.max(self.begin).max(self.dropped)
     }
 
-    /// Begins this node's history with other members at `clock`. This node's clock may have been
-    /// ahead before a restart. Even then, the next events of other members are delivered, and old
-    /// events are not fetched.
+    /// Begins this node's history with other members at `clock`. Earlier events are not fetched.
     pub(crate) fn begin(&mut self, clock: u64) {
         self.begin = self.begin.max(clock);
         if self.is_empty() {
             // The floor may be the clock from before a restart, which can be ahead of the cluster.
-            // Events below it must still be delivered, so it only limits what is fetched.
+            // New events below it must be delivered. So the floor sinks, and its old value only
+            // limits what is fetched.
             self.begin = self.begin.max(self.floor);
             self.floor = self.floor.min(clock);
         }
@@ -228,15 +227,15 @@ impl<B: Body> Archive<B> {
 
     /// Returns the last Lamport time up to which all events in the archive had arrived by `then`.
     pub(crate) fn settled_upto(&self, then: Time) -> u64 {
-        let since = self.arrivals.iter().rev().take_while(|(at, _)| *at > then);
-        match since.map(|(_, stamp)| stamp.ltime).min() {
-            Some(first) => first.saturating_sub(1),
+        let arrived_later = self.arrivals.iter().rev().take_while(|(at, _)| *at > then);
+        match arrived_later.map(|(_, stamp)| stamp.ltime).min() {
+            Some(lowest) => lowest.saturating_sub(1),
             None => self.entries.keys().next_back().map_or(0, |stamp| stamp.ltime),
         }
     }
 
-    /// Returns a Lamport time that is below all events that arrived after `then`. It is that of an
-    /// earlier event if possible, because this node may lack events between the two.
+    /// Like [`settled_upto`](Self::settled_upto), but rounded down to an archived event's time.
+    /// This node may lack events in the gap above that one, so a comparison must include the gap.
     pub(super) fn last_before(&self, then: Time) -> u64 {
         let settled = self.settled_upto(then);
         self.between(0, settled).next_back().map_or(0, |stamp| stamp.ltime)
@@ -248,6 +247,7 @@ impl<B: Body> Archive<B> {
         if stamp.ltime <= clock {
             self.floor = self.floor.max(stamp.ltime);
         } else if self.roof <= clock || stamp.ltime < self.roof {
+            // The roof only sinks, unless the clock has reached it and so has ended it.
             self.roof = stamp.ltime;
         }
     }

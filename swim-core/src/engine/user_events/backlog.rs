@@ -76,6 +76,8 @@ impl<B: Body> Backlog<B> {
         fits
     }
 
+    /// Opens a new window. It doubles if events still wait, and the others have sent less in the
+    /// last window than this node.
     fn open_window(&mut self, next_window: Time) {
         let sends_most = !self.events.is_empty() && self.received < self.sent;
         self.grown_window = if sends_most { (2 * self.sent).min(MAX_BYTES) } else { 0 };
@@ -101,6 +103,8 @@ impl<P: Profile> Engine<P> {
         self.user_events.backlog.events.is_empty() && self.take_room(now, len)
     }
 
+    /// Takes room for an event from the window. First opens a new window if one is due, the queued
+    /// events have mostly spread, and the archive has room.
     fn take_room(&mut self, now: Time, len: usize) -> bool {
         if self.cx.table.others() == 0 {
             return true;

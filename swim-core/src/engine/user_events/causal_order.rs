@@ -60,7 +60,6 @@ impl CausalOrder {
         self.held_back.clear();
     }
 
-    /// Returns how many entries wait.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.waiting.len() + self.held_back.len()
@@ -188,6 +187,7 @@ impl<B: Body> UserEvents<B> {
 
     /// After the floor rose, delivers the events that wait only for predecessors at or below it.
     pub(super) fn deliver_past(&mut self) -> Vec<Notice<B>> {
+        // The pairs are sorted by predecessor, so those at or below the floor come first.
         let mut past = Vec::new();
         for &(before, held) in &self.order.waiting {
             if !self.archive.is_past(before, self.clock) {

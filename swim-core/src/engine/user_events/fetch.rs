@@ -161,6 +161,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
+    /// Plans to request an event from `from` at `due`. An earlier plan only gets the new member.
     fn fetch_at<O: Output<P>>(
         &mut self,
         now: Time,

@@ -101,6 +101,7 @@ impl Walk {
             self.len = len;
             self.position = rng.below(len);
             self.stride = 1 + rng.below(len);
+            // Only a stride without a common divisor with `len` visits each position.
             while gcd(self.stride, len) > 1 {
                 self.stride = self.stride % len + 1;
             }
@@ -121,7 +122,6 @@ fn gossiped<B: Body>(notice: &Notice<B>, max_len: usize) -> Notice<B> {
 }
 
 impl<B: Body> UserEvents<B> {
-    /// Queues an archived event.
     fn enqueue(&mut self, stamp: Stamp, own: bool) {
         self.queue.queued += 1;
         // Unlike with updates, the oldest goes first: other members may hold events back for it.
@@ -209,7 +209,6 @@ impl<B: Body> UserEvents<B> {
         wire_size::notice(&gossiped(notice, max_len))
     }
 
-    /// Returns true if events wait to be gossiped.
     pub(crate) fn has_waiting(&self) -> bool {
         self.queue.len() > 0
     }
@@ -229,7 +228,7 @@ impl<P: Profile> Engine<P> {
     /// Returns the retransmit limit of events. It is at least that of updates.
     fn event_retransmit_weight(&self) -> u32 {
         let mut weight = self.cx.retransmit_weight();
-        // Among many events, the next one reveals a gap.
+        // In a burst, a member that misses an event fetches it when the next one names it.
         if self.user_events.queue.len() > FEW {
             return weight;
         }
@@ -240,8 +239,8 @@ impl<P: Profile> Engine<P> {
         if can_miss {
             weight *= 2;
         }
-        // Most members drop the events of an excluded node. It cannot know which ones do not, so it
-        // sends to all. That takes two passes of the walk, because some rounds have other targets.
+        // Most members take an excluded node for dead, and drop its events. It cannot know which do
+        // not, so it sends to all. That takes two passes, because some rounds have other targets.
         if self.membership.is_excluded {
             let to_all = (2 * SENT).saturating_mul(others as u32).min(MOST_SENT);
             weight = weight.max(to_all);
@@ -272,8 +271,8 @@ impl<P: Profile> Engine<P> {
         self.arm_spread(now, out);
     }
 
-    /// Sends an own event to the bridge too, because all of its gossip may go to members that this
-    /// node does not reach. The many rounds of a burst meet the bridge anyway.
+    /// A node that has lately needed a relay may reach few members, so its gossip may be lost. This
+    /// sends its own event to that relay too. The many rounds of a burst reach the relay anyway.
     fn send_to_bridge<O: Output<P>>(&mut self, now: Time, stamp: Stamp, out: &mut O) {
         if self.user_events.queue.len() <= FEW
             && let Some(bridge) = self.bridge(now)
@@ -284,7 +283,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Handles an event that this node has already received; see `count_repetition`.
+    /// Handles an event that arrives again. It has spread, so this node sends it less often.
     pub(super) fn handle_duplicate(&mut self, stamp: Stamp) {
         if self.cx.config.mechanisms.feedback {
             let limit = self.event_retransmit_weight();
@@ -332,9 +331,9 @@ impl<P: Profile> Engine<P> {
 
     /// Returns the next `fanout` members of the walk.
     pub(crate) fn next_event_targets(&mut self) -> Sample {
-        if self.cx.table.neighbours.is_some()
-            && self.cx.table.nearest().len() < self.cx.config.fanout
-        {
+        let has_too_few_neighbours = self.cx.table.neighbours.is_some()
+            && self.cx.table.nearest().len() < self.cx.config.fanout;
+        if has_too_few_neighbours {
             return self.cx.sample(self.cx.config.fanout, |_| true);
         }
         let mut targets = Sample::new();
@@ -387,6 +386,7 @@ impl<P: Profile> Engine<P> {
         self.cx.arm(Timer::Spread, now, delay, out);
     }
 
+    /// Sends the events that have waited for a join or in the backlog, and runs a round of events.
     pub(crate) fn spread_timed_out<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         if !self.cx.deadlines.disarm(Timer::Spread) {
             return;

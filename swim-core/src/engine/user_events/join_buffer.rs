@@ -68,7 +68,6 @@ impl<B: Body> JoinBuffer<B> {
         fits && self.events.len() < MAX_EVENTS
     }
 
-    /// Returns true if no further event can be delayed.
     fn is_full_for_delay(&self) -> bool {
         self.events.len() >= MAX_EVENTS || self.bytes >= MAX_DELAYED_BYTES
     }
@@ -78,7 +77,6 @@ impl<B: Body> JoinBuffer<B> {
         self.events.push_back(event);
     }
 
-    /// Removes the events that have waited too long.
     fn remove_expired(&mut self, now: Time) {
         self.events.retain(|event| event.until > now);
         self.bytes = self.events.iter().map(|event| event.body.wire_len()).sum();
@@ -154,7 +152,8 @@ impl<P: Profile> Engine<P> {
         self.publish_events(&[notice], out);
     }
 
-    /// Ends the wait for a clock that does not arrive. Call it at the start of each period.
+    /// Drops or sends the buffered events if the cluster's clock will not arrive any more. Call it
+    /// at the start of each period.
     pub(crate) fn check_join_buffer<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         let has_others = self.cx.table.others() > 0;
         if !has_others && self.join_attempts().is_none() {
@@ -163,7 +162,8 @@ impl<P: Profile> Engine<P> {
         }
         let Some(buffer) = &mut self.user_events.join_buffer else { return };
         buffer.remove_expired(now);
-        // If others have joined this node and its own seeds are silent, one period is enough.
+        // Others may have joined this node while its seeds are silent. The events then wait for the
+        // clock only for one more period.
         let had_others = std::mem::replace(&mut buffer.had_others, has_others);
         if had_others || self.user_events.history != History::AwaitsClock {
             self.send_buffered_events(now, out);
@@ -206,7 +206,8 @@ impl<P: Profile> Engine<P> {
         body: P::Body,
         out: &mut O,
     ) {
-        // A member that has just joined through this node takes earlier times for its past.
+        // The event gets a new time. A member that has just joined through this node would take the
+        // old one for a time before its join.
         let stamp = Stamp { ltime: self.next_event_time(), ..stamp };
         let after = self.user_events.order.predecessors_of(stamp);
         self.user_events.clock = stamp.ltime;
@@ -247,13 +248,15 @@ impl<P: Profile> Engine<P> {
     pub(crate) fn end_delay<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         let Some(delayed) = self.user_events.delayed.take() else { return };
         let Some(latest) = delayed.events.back() else { return };
-        // The times of dropped events are skipped, so that this node's user sees none twice.
+        // The user has seen the Lamport times of all delayed events, also of those that have
+        // expired. The clock skips the times of the expired ones, so that none is used twice.
         let skipped = latest.stamp.ltime.saturating_sub(delayed.count() as u64);
         self.user_events.clock = self.user_events.clock.max(skipped);
         self.cx.stats.notices_sent += delayed.count() as u64;
         for BufferedEvent { stamp, body, .. } in delayed.events {
             let ltime = self.next_event_time();
             let Some(buffer) = &mut self.user_events.join_buffer else {
+                // No join is under way, so the event need not wait.
                 self.pace(now, body.wire_len());
                 self.send_delivered_event(now, stamp, body, out);
                 continue;

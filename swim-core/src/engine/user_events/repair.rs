@@ -112,21 +112,21 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Compares recent events with the member that was just pinged, if the ping carried no updates
-    /// or events. This ends some periods after the last event was gossiped; see `check_view`.
+    /// Compares recent events with the member that was just pinged, in case gossip has missed one.
+    /// That happens for a few pings after the last event was gossiped, if they carry no gossip.
     pub(crate) fn check_recent_events<O: Output<P>>(
         &mut self,
         now: Time,
         member: MemberIdx,
         out: &mut O,
     ) {
-        if !self.cx.config.mechanisms.checks
-            || self.cx.config.fanout < 3
-            || self.user_events.checks == 0
-        {
+        // A period sends at most `fanout` messages. The ping and a view hash may take two.
+        let is_enabled = self.cx.config.mechanisms.checks && self.cx.config.fanout >= 3;
+        if !is_enabled || self.user_events.checks == 0 {
             return;
         }
-        if self.has_gossip() || !self.user_events.is_batch_empty() {
+        let is_gossiping = self.has_gossip() || !self.user_events.is_batch_empty();
+        if is_gossiping {
             return;
         }
         let settled = self.settled_time(now);
@@ -140,9 +140,9 @@ impl<P: Profile> Engine<P> {
 
     /// Compares events in each period while gossip may miss this node.
     ///
-    /// A node with a path to only a few members meets them too rarely by chance, so it asks its
-    /// bridge. A node that has lately refuted asks the `target` of its probe, in case the
-    /// [comparisons of its accusers](Self::compare_after_refutation) were lost.
+    /// A node that needs a relay may reach only a few members, so it compares with that relay. A
+    /// node that has lately refuted an accusation compares with the `target` of its probe, in case
+    /// the [comparisons of its accusers](Self::compare_after_refutation) were lost.
     #[inline]
     pub(crate) fn look_for_missed_events<O: Output<P>>(
         &mut self,
@@ -161,8 +161,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Returns the sender of a message and its incarnation, if it may have missed events and has to
-    /// refute an accusation.
+    /// Returns the sender of a message and its incarnation, if it has to refute an accusation. It
+    /// may then have missed events, unless the clock shows that there were none.
     #[inline]
     pub(crate) fn accused_sender(
         &self,
@@ -195,6 +195,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
+    /// Sends a hash of the recent events. If no event has arrived lately, the range has no end.
     fn compare_latest_events<O: Output<P>>(&mut self, now: Time, member: MemberIdx, out: &mut O) {
         let (events, settled) = (&self.user_events, self.settled_time(now));
         let oldest = events.archive.whole_above();
@@ -212,10 +213,8 @@ impl<P: Profile> Engine<P> {
     /// those that it lacks, and answers with those that this node lacks.
     pub(crate) fn offer_events<O: Output<P>>(&mut self, now: Time, to: MemberIdx, out: &mut O) {
         let events = &mut self.user_events;
-        if !self.detection.stream_fallback.only_streams_reach(&self.cx, to)
-            || events.offers == 0
-            || events.history == History::AwaitsClock
-        {
+        let needs_offer = self.detection.stream_fallback.only_streams_reach(&self.cx, to);
+        if !needs_offer || events.offers == 0 || events.history == History::AwaitsClock {
             return;
         }
         let since = Time(now.0.saturating_sub(micros(OFFERED * self.cx.config.probe_interval)));
@@ -270,15 +269,15 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Returns true if the message has the clock at which this node's history begins. That message
-    /// answers a join, and may arrive after the member table that was sent with it. Once the
-    /// history has begun, a clock shows that this node missed events.
+    /// Returns true if the message has the cluster's clock at this node's join. Earlier events are
+    /// then ignored. Any other clock above this node's own shows that it has missed events.
     fn is_first_clock(&self, source: &Source<P::Address>, recent: &Recent) -> bool {
         let history = self.user_events.history;
         if history == History::AwaitsClock && self.membership.join.is_asked(source.address) {
             return true;
         }
-        // The summary has an empty range of events, so it only reports the sender's clock.
+        // The clock may also arrive after the member table, which has ended the join. It is then
+        // recognized by its empty range of events.
         let only_clock = recent.above == recent.clock && recent.upto != OPEN_END;
         history != History::Begun
             && only_clock

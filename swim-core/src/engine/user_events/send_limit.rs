@@ -37,6 +37,8 @@ pub(super) struct Need {
 }
 
 impl Need {
+    /// Returns true while an event is gossiped, or may still be on its way. A long one is needed
+    /// for longer, because members fetch it.
     pub(super) fn includes<B: Body>(self, arrived: Time, event: &ArchivedEvent<B>) -> bool {
         let len = event.notice.as_ref().map_or(0, Notice::body_len);
         let intervals = if IDS + len > self.max_gossiped_len { FETCHED } else { ON_THE_WAY };
@@ -71,7 +73,7 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Returns [`EventError::Busy`] if an event of `len` bytes would displace one that other
-    /// members may still need.
+    /// members may still need, or would exceed this node's rate of long events.
     pub(super) fn check_room(&self, now: Time, len: usize) -> Result<(), EventError> {
         let others = self.cx.table.others() as u32;
         if others == 0 {
@@ -82,17 +84,16 @@ impl<P: Profile> Engine<P> {
         let burst = (BURST / (others + 1)).max(MIN_BURST) * self.cx.config.gossip_interval;
         let ahead = events.paced_until.since(now);
         // A node that is within its rate may send an event of any length.
-        let is_ahead =
+        let exceeds_rate =
             self.is_long(len) && !ahead.is_zero() && ahead + self.time_at_rate(len) > burst;
-        if is_ahead || !self.has_room(now, len) {
+        if exceeds_rate || !self.has_room(now, len) {
             let recent = events.archive.count_since(now, FETCHED * self.cx.config.gossip_interval);
             return Err(EventError::Busy { waiting: recent.max(events.queue.len()) });
         }
         Ok(())
     }
 
-    /// Counts a new event of this node. At their rate, long events fill an archive just when the
-    /// first of them is no longer needed.
+    /// Counts a new event of this node against the rate of long events.
     pub(super) fn pace(&mut self, now: Time, len: usize) {
         if self.is_long(len) && self.cx.table.others() > 0 {
             let time = self.time_at_rate(len);
@@ -101,7 +102,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Returns the time that a long event of `len` bytes takes at the rate of all nodes together.
+    /// Returns the time that `len` bytes take at the rate of the long events of all nodes. At that
+    /// rate, they fill an archive just when the first of them is no longer needed.
     fn time_at_rate(&self, len: usize) -> Duration {
         FETCHED * self.cx.config.gossip_interval * len as u32 / MAX_BYTES as u32
     }
