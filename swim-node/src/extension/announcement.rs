@@ -38,9 +38,8 @@ pub enum ExtensionError {
     },
 }
 
-/// Checks the extensions of a user. Returns the value that announces them, and each optional
-/// one that the codec and the metadata allow. Links, the revision and the inquiry are announced
-/// like the last of these.
+/// Returns the metadata value that announces this node's extensions. Fails if the user's own cannot
+/// run. An optional or built-in one is left out if the codec or the metadata does not allow it.
 pub(crate) fn of(
     extensions: &[Box<dyn Extension>],
     optional: impl IntoIterator<Item = ExtensionId>,

@@ -37,8 +37,9 @@ impl Parcel {
         self.send_with(cx, to, frame.len(), need, |_| frame);
     }
 
-    /// Like [`send`](Self::send), for a frame of up to `len` bytes that says how to send its
-    /// answer. If a datagram arrives, the answer needs no stream, so a datagram says `BestEffort`.
+    /// Sends a frame of up to `len` bytes by datagram if it fits, and a copy by stream if needed.
+    /// `encode` builds the frame with the [`Need`] of its answer. If the datagram arrives, its
+    /// answer needs no stream, so the datagram always asks for `BestEffort`.
     pub(crate) fn send_with<F: AsRef<[u8]>>(
         &mut self,
         cx: &mut Context<'_>,

@@ -28,6 +28,7 @@ struct Tally {
 }
 
 impl Tally {
+    /// Adds or removes a name. Does nothing if it is already counted or absent.
     fn set(&mut self, name: &str, is_counted: bool) {
         let hash = self.hasher.name(name);
         match (self.hashes.find_entry(hash, |other| *other == hash), is_counted) {
@@ -57,7 +58,6 @@ impl Peers {
         members.views().iter().map(MemberView::name).filter(|name| self.contains(env, name))
     }
 
-    /// Returns all peers, sorted by name.
     pub(super) fn sorted(&self, env: &Env, members: &Members) -> &[MemberId] {
         self.sorted.get_or_init(|| {
             let mut peers = Vec::from_iter(self.names(env, members).map(MemberId::from));

@@ -52,35 +52,16 @@ impl Receiver {
         let was_idle = self.incomplete.is_empty();
         let mut frames = Vec::new();
         while !parts.is_empty() {
-            let (missing, rest) = parts.split_first_chunk()?;
-            let missing = u32::from_be_bytes(*missing);
-            let begun = self.incomplete.remove(&lane);
+            let (header, rest) = parts.split_first_chunk()?;
+            let missing = u32::from_be_bytes(*header);
             if missing == CANCEL {
+                self.incomplete.remove(&lane);
                 parts = rest;
                 continue;
             }
-            let missing = missing as usize;
-            let (part, rest) = rest.split_at(missing.min(rest.len()));
+            let (part, rest) = rest.split_at(rest.len().min(missing as usize));
+            self.add_part(lane, part, missing as usize, &mut frames)?;
             parts = rest;
-            let mut bytes = match begun {
-                Some(frame) if frame.missing == missing => frame.bytes,
-                None if missing > CLASSES[usize::from(lane.class)] => return None,
-                None if missing == part.len() => {
-                    frames.push(part.into());
-                    continue;
-                }
-                None if self.incomplete.len() < MAX_LANES => Vec::new(),
-                _ => return None,
-            };
-            if bytes.capacity() - bytes.len() < part.len() {
-                // Doubles as usual, but never beyond the end of the frame.
-                bytes.reserve_exact(bytes.len().clamp(part.len(), missing));
-            }
-            bytes.extend_from_slice(part);
-            match missing - part.len() {
-                0 => frames.push(bytes.into()),
-                missing => drop(self.incomplete.insert(lane, Incomplete { bytes, missing })),
-            }
         }
         self.last_packet = now;
         self.deadline = now + PROGRESS_TIMEOUT;
@@ -95,6 +76,38 @@ impl Receiver {
             self.deadline = self.deadline.min(earned_deadline);
         }
         Some((lane.extension, frames))
+    }
+
+    /// Adds a part to the frame of its lane, which lacked `missing` bytes before it. A complete
+    /// frame goes to `frames`. Returns `None` if `missing` is wrong, or a limit is exceeded.
+    fn add_part<'a>(
+        &mut self,
+        lane: LaneId,
+        part: &'a [u8],
+        missing: usize,
+        frames: &mut Vec<Cow<'a, [u8]>>,
+    ) -> Option<()> {
+        let mut bytes = match self.incomplete.remove(&lane) {
+            Some(begun) if begun.missing == missing => begun.bytes,
+            None if missing > CLASSES[usize::from(lane.class)] => return None,
+            // The part is a whole frame, which needs no copy.
+            None if missing == part.len() => {
+                frames.push(part.into());
+                return Some(());
+            }
+            None if self.incomplete.len() < MAX_LANES => Vec::new(),
+            _ => return None,
+        };
+        if bytes.capacity() - bytes.len() < part.len() {
+            // Doubles as usual, but never beyond the end of the frame.
+            bytes.reserve_exact(bytes.len().clamp(part.len(), missing));
+        }
+        bytes.extend_from_slice(part);
+        match missing - part.len() {
+            0 => frames.push(bytes.into()),
+            missing => drop(self.incomplete.insert(lane, Incomplete { bytes, missing })),
+        }
+        Some(())
     }
 
     fn bytes(&self) -> usize {

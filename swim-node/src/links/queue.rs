@@ -92,6 +92,7 @@ impl Queue {
         }
     }
 
+    /// Drops the frames that end in an acknowledged packet, and records the progress of the next.
     pub(super) fn acknowledge(&mut self, Receipt { lane: id, ended, begun }: Receipt) {
         let Some(lane) = self.lanes.get_mut(&id) else { return };
         // A cancelled frame ends too, but has not arrived.
@@ -108,6 +109,7 @@ impl Queue {
     /// Starts all frames again, for a new connection. Earlier receipts are void.
     pub(super) fn rewind(&mut self) {
         self.lanes.retain(|_, lane| {
+            // The frames in flight become unsent again, in front of the others.
             lane.sent.append(&mut lane.unsent);
             std::mem::swap(&mut lane.sent, &mut lane.unsent);
             lane.unsent.retain_mut(|frame| {
@@ -141,14 +143,21 @@ impl Queue {
 }
 
 impl Lane {
-    /// Appends parts to a packet. Returns the fields `ended` and `begun` of its receipt.
+    /// Appends unsent frames to a packet of `room` bytes, the last one possibly in part. Returns
+    /// how many frames end in the packet, and how many bytes of that last one are sent so far.
     fn write_parts(&mut self, room: usize, out: &mut Vec<u8>) -> (usize, usize) {
         let mut ended = 0;
         while out.len() + PART_HEADER < room
             && let Some(mut frame) = self.unsent.pop_front()
         {
             self.unsent_bytes -= frame.cost();
-            if !frame.tracker.is_cancelled() {
+            if frame.tracker.is_cancelled() {
+                if frame.sent == 0 {
+                    continue;
+                }
+                // The member has the start of this frame, and must drop it.
+                out.put_u32(CANCEL);
+            } else {
                 let rest = &frame.bytes[frame.sent..];
                 out.put_u32(rest.len() as u32);
                 let len = rest.len().min(room - out.len());
@@ -160,11 +169,6 @@ impl Lane {
                     self.unsent.push_front(frame);
                     return (ended, begun);
                 }
-            } else if frame.sent > 0 {
-                // The member has the start of this cancelled frame, and must drop it.
-                out.put_u32(CANCEL);
-            } else {
-                continue;
             }
             self.sent.push_back(frame);
             ended += 1;

@@ -92,7 +92,7 @@ impl Sender {
         Some(connection.id)
     }
 
-    /// Returns false if that many packets cannot be acknowledged.
+    /// Handles the acknowledgement of the oldest `packets`. Returns false for an invalid number.
     pub(super) fn acknowledge(&mut self, packets: usize, now: Instant) -> bool {
         let Some(connection) = &mut self.connection else { return false };
         if !(1..=connection.in_flight.len()).contains(&packets) {
@@ -131,6 +131,7 @@ impl Sender {
         self.connection.as_ref()?.round_trip
     }
 
+    /// Returns when a connection that was quick counts as broken, if it acknowledges nothing more.
     fn silence_deadline(&self) -> Option<Instant> {
         let is_quick = self.last_round_trip().is_some_and(|time| time < QUICK);
         let expects_quick_ack = is_quick && !self.was_silent && !self.queue.is_empty();

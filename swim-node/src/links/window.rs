@@ -53,9 +53,10 @@ impl Window {
     /// Doubles the window in each round trip that uses it, and halves it in each slow one.
     pub(super) fn record_ack(&mut self, len: usize, delay: Duration) {
         self.shortest_delay = self.shortest_delay.min(delay);
-        if delay > 2 * self.shortest_delay + QUEUE_DELAY {
+        let is_slow = delay > 2 * self.shortest_delay + QUEUE_DELAY;
+        if is_slow {
             if self.surplus == 0 {
-                // The delay is not of this link's making, so the path has probably become longer.
+                // Even the smallest window is slow, so the path has probably become longer.
                 self.shortest_delay += (delay - self.shortest_delay) / DRIFT_ACKS;
             }
             self.size = self.size.saturating_sub(len / 2).max(MIN);

@@ -142,7 +142,6 @@ impl Outbox {
         self.envelope_len + self.len(message) + self.overhead
     }
 
-    /// Returns true if a datagram has room for this message.
     fn fits_datagram(&self, message: MessageRef<'_>) -> bool {
         self.envelope_len + self.len(message) <= self.budget
     }
@@ -201,7 +200,8 @@ impl Outbox {
         self.append(message, false);
     }
 
-    /// Sends a ping by stream, and beside it one to the port for watches if a refusal would count.
+    /// Sends a ping by stream. If the member may have crashed and watches have a port of their own,
+    /// this connects there too, because only that port refuses connections after a crash.
     pub(crate) fn ping_by_stream(&mut self, env: &Env, to: SocketAddr, ping: MessageRef<'_>) {
         self.send_by_stream(to, ping);
         self.open.target = Target::at(to, &env.protocol);
@@ -256,8 +256,7 @@ impl Outbox {
         }
     }
 
-    /// Sends the messages of a challenge on a stream of their own. Returns `None` if no stream can
-    /// be opened.
+    /// Sends messages on a stream of their own. Returns `None` if no stream can be opened.
     pub(crate) fn ask_by_stream(
         &mut self,
         to: SocketAddr,
@@ -310,8 +309,8 @@ impl Outbox {
         self.datagrams.is_empty() && !self.streams.has_ready()
     }
 
-    /// Encrypts the next packet, and swaps it with `out`. `fill` may append that many bytes to a
-    /// datagram before.
+    /// Encrypts the next packet into `out`, datagrams first. Before that, `fill` gets each datagram
+    /// with its receiver and its free bytes, so that extensions can append frames.
     pub(crate) fn poll(
         &mut self,
         env: &mut Env,

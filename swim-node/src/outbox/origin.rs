@@ -53,7 +53,6 @@ impl AnswerPacket {
         self.messages += 1;
     }
 
-    /// Returns the packet, or `None` if it has no message.
     pub(crate) fn finish(self) -> Option<BytesMut> {
         (self.messages > 0).then_some(self.packet)
     }

@@ -40,7 +40,7 @@ impl Outbox {
         }
         let delivery = rule(message).delivery;
         let needs_stream = matches!(delivery, Delivery::Stream | Delivery::Request);
-        // User events must not share a packet that goes by stream, whichever comes first.
+        // The receiver rejects user events by stream, so they must not share such a packet.
         let has_conflict = (needs_stream && self.open.has_user_events)
             || (delivery == Delivery::Events && self.open.by_stream);
         if self.open.to != Some(to) || self.open.stream_requested || has_conflict {
@@ -50,7 +50,8 @@ impl Outbox {
         // Earlier messages to the same address are sent on the same stream, such as this node's own
         // Alive before a request.
         self.open.by_stream |= needs_stream;
-        // Nearly all messages fit, and measuring one costs half as much as encoding it.
+        // The message is encoded first, and taken back if the datagram overflows. That is rare, and
+        // to measure each message would cost half as much as to encode it.
         let start = self.open.packet.len();
         let is_urgent = self.encode(message, false);
         if self.open.by_stream || self.open.packet.len() <= self.budget {
@@ -62,13 +63,12 @@ impl Outbox {
         self.append(message, false);
     }
 
-    /// Queues user events that do not fit into one datagram together. The protocol plans with the
-    /// sizes of the protobuf codec, and another codec may need more bytes. By stream, the receiver
-    /// would reject them.
+    /// Queues user events in several datagrams, because the receiver rejects them by stream. They
+    /// can exceed one datagram if the codec needs more bytes than the protocol has planned.
     ///
-    /// An event that does not fit alone is announced by its length, so that the receiver fetches
-    /// it. `announce_all` does so with each event. Announcements above the limit are dropped:
-    /// members find these events when they compare recent ones.
+    /// An event that does not fit alone is only announced, so that the receiver fetches it. With
+    /// `announce_all`, each event is announced, in at most [`MAX_EVENT_BYTES`]. Members find the
+    /// dropped events when they compare recent ones.
     fn queue_one_by_one(
         &mut self,
         to: SocketAddr,
@@ -154,6 +154,7 @@ impl Outbox {
         }
     }
 
+    /// Queues the open packet as a datagram, or hands it to the streams.
     fn end_packet(&mut self, to: SocketAddr) {
         let packet = std::mem::take(&mut self.open.packet);
         if self.open.messages == 0 || !self.check_destination(&to) {

@@ -54,8 +54,8 @@ pub(crate) struct Pings {
 }
 
 impl Pings {
-    /// Returns true if streams are scarce, and a recent ping can stand for a further one. The core
-    /// is not informed, because TCP still tries to deliver the recent ping.
+    /// Returns true if streams are scarce, and TCP still tries to deliver a recent ping to `to`. A
+    /// further ping is then dropped, and does not count as unsent.
     pub(super) fn is_needless(&self, to: SocketAddr, now: Instant) -> bool {
         self.open.len() >= SCARCE
             && self.open.values().any(|&(it, start)| it == to && now < start + TWO_ATTEMPTS)

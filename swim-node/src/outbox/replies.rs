@@ -45,24 +45,25 @@ impl Outbox {
     }
 
     /// Answers an unvalidated address as far as the amplification limit allows. A message that
-    /// exceeds it is sent without its optional part.
+    /// exceeds it is sent without its optional part. Only an address that `had_member`, now dead or
+    /// left, gets gossip or a stream.
     fn answer_unvalidated(
         &mut self,
         to: SocketAddr,
         message: MessageRef<'_>,
         budget: &mut AnswerBudget,
-        remembered: bool,
+        had_member: bool,
     ) {
         // Another cluster may have sent the datagram to a former member at this node's address.
         let is_gossip = matches!(message, MessageRef::Gossip { .. } | MessageRef::Evidence { .. });
-        if is_gossip && !remembered {
+        if is_gossip && !had_member {
             self.answers_withheld += 1;
             return;
         }
         let mut route = budget.route(message, self.added_len(to, message));
         let shorter = match route {
             AnswerRoute::Withheld => without_metadata(message),
-            AnswerRoute::Stream if !remembered => without_updates(message),
+            AnswerRoute::Stream if !had_member => without_updates(message),
             AnswerRoute::Stream | AnswerRoute::Datagram => None,
         };
         let message = shorter.as_ref().map_or(message, MessageRef::from);
@@ -71,7 +72,7 @@ impl Outbox {
         }
         match route {
             AnswerRoute::Datagram => self.queue(to, message),
-            AnswerRoute::Stream if remembered => self.send_by_stream(to, message),
+            AnswerRoute::Stream if had_member => self.send_by_stream(to, message),
             AnswerRoute::Stream | AnswerRoute::Withheld => self.answers_withheld += 1,
         }
     }

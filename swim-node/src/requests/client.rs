@@ -71,6 +71,7 @@ impl Client {
         timeout: Duration,
     ) -> Result<u64, RequestError> {
         let peer = self.peers.entry(to.clone()).or_default();
+        // The member's share counts twice, so that it takes only as much as stays free.
         if self.open.len() + peer.open >= MAX_OPEN
             || self.bytes + peer.bytes + payload.len() > MAX_BYTES
         {
@@ -82,6 +83,7 @@ impl Client {
         let deadline = cx.now() + timeout;
         self.bytes += payload.len();
         let request = Open::new(to, name, payload, deadline);
+        // Queue 0 is for datagrams. The others are the size classes of a link.
         let queue = match request.len() {
             len if cx.path(to).is_short(len) => 0,
             len => 1 + CLASSES.partition_point(|largest| *largest < len),
@@ -111,7 +113,7 @@ impl Client {
     /// Sends the waiting requests to a member, as far as its window and the streams allow.
     pub(super) fn send_waiting(&mut self, cx: &mut Context<'_>, to: &MemberId) {
         let Some(mut lane) = self.lanes.remove(to) else { return };
-        // Small requests pass those that wait for a stream.
+        // A queue is blocked once its first request finds no stream. The other queues go on.
         let mut is_blocked = lane.waiting.each_ref().map(|_| false);
         while lane.window.len() < WINDOW {
             // IDs rise, so the lowest one at the front of a queue is the oldest request.
@@ -232,7 +234,8 @@ impl Client {
             if deadline <= cx.now() {
                 self.end(cx, id, Some(Err(RequestError::TimedOut)));
             } else {
-                // The request waits for its turn again, and the loop below repeats it.
+                // The request is queued again for the loop below, which repeats it. Queue 0 never
+                // blocks, because a repetition does not wait for a stream.
                 self.leave_window(&to, id);
                 self.set_timer(cx, id, deadline);
                 self.lanes.entry(to.clone()).or_default().waiting[0].push_back(id);

@@ -40,7 +40,7 @@ impl Delivery {
         self.members.remove(member);
     }
 
-    /// Asks the members, if that is due. Returns the time of the next round.
+    /// Asks the members if a round is due, and gives up the silent ones. Returns the next round.
     pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
         let now = cx.now();
         if self.next_round.take_if(|due| *due <= now).is_some() {

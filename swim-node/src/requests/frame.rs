@@ -58,6 +58,7 @@ pub(super) fn encode(id: u64, body: Body<'_>) -> Vec<u8> {
     encode_after(&[], id, body)
 }
 
+/// Returns `prefix`, followed by a frame with the kind and the fields of the table above.
 pub(super) fn encode_after(prefix: &[u8], id: u64, body: Body<'_>) -> Vec<u8> {
     let head = |kind: u8, rest: &[&[u8]]| {
         let header: &[&[u8]] = &[prefix, &[kind], &id.to_be_bytes()];
@@ -83,7 +84,7 @@ pub(super) fn encode_after(prefix: &[u8], id: u64, body: Body<'_>) -> Vec<u8> {
     }
 }
 
-/// Returns the bytes before a request.
+/// Returns the prefix of a request: a marker, and a hash of the names of sender and receiver.
 pub(super) fn names(from: &MemberId, to: &MemberId) -> [u8; NAMES_HEADER] {
     let hash = hash_name(from.as_str()).rotate_left(16) ^ hash_name(to.as_str());
     let mut names = [NAMES; NAMES_HEADER];

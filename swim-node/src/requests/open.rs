@@ -1,4 +1,7 @@
 //! One request of this node: what it sends at each repetition, and when.
+//!
+//! A request is *long* if it exceeds a datagram. It is *costly* if the member also has no link, so
+//! that each copy opens a connection.
 
 use std::time::{Duration, Instant};
 
@@ -87,13 +90,15 @@ impl Open {
             Phase::Unsent | Phase::Sent(_) | Phase::Unconfirmed => {
                 let mut need = cx.path(&self.to).need_of_answers();
                 if self.transmissions >= SILENT_TRIES {
+                    // Datagrams may be blocked, so the request and its result go by stream too.
                     cx.report_silence(&self.to);
                     need = Need::Reliable;
                 }
                 if has_room && !self.parcel.has_arrived() {
                     self.send(cx, id, need);
                 }
-                // A long copy may have arrived unnoticed, and the question is much quicker.
+                // A long request may have arrived, and only its result was lost. A short question
+                // brings that result much sooner than a further copy.
                 let may_have_arrived = is_long && self.phase != Phase::Unsent;
                 if self.parcel.has_arrived() || may_have_arrived {
                     self.ask_for_result(cx, id, need);
@@ -103,6 +108,7 @@ impl Open {
         Some(self.schedule(cx))
     }
 
+    /// Sends the whole request, with the time that is left until its deadline.
     fn send(&mut self, cx: &mut Context<'_>, id: u64, need: Need) {
         let len = self.len();
         let Self { ref to, ref name, ref payload, deadline, ref mut parcel, .. } = *self;
@@ -118,7 +124,8 @@ impl Open {
         send_note(cx, &self.to, &frame::encode(id, Body::Repetition { need }), need);
     }
 
-    /// Counts a transmission. Returns the time of the next one, if no confirmation arrives.
+    /// Counts a transmission, and advances the phase. Returns the time of the next one, if no
+    /// confirmation arrives. The pause doubles each time, and the first adds the path's delay.
     fn schedule(&mut self, cx: &Context<'_>) -> Instant {
         let now = cx.now();
         let path = cx.path(&self.to);
@@ -134,7 +141,8 @@ impl Open {
         let longest_wait = time_left.saturating_sub(RESERVE).max(QUICK_RETRY);
         self.next_if_confirmed = now + retry.min(longest_wait);
         match self.phase {
-            // The handler may be slow, and one lost confirmation must not cost the payload.
+            // The handler may be slow, and its confirmation may be lost. So a costly request counts
+            // as running at once: the next repetitions only ask for the result.
             Phase::Unsent if is_costly => self.phase = Phase::Running(SILENT_TRIES),
             Phase::Unsent => self.phase = Phase::Sent(now),
             Phase::Running(left) => {

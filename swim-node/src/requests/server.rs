@@ -112,7 +112,7 @@ impl Server {
         let is_full = self.running.len() >= MAX_RUNNING
             || self.running_bytes + bytes > MAX_RUNNING_BYTES
             || self.has_too_many_unsent(&key.0, cx.now());
-        // `seen` forgets IDs, also those that are still in use.
+        // `seen` is bounded, and may have dropped an ID that is still in use.
         let is_in_use = self.running.contains_key(&key) || self.results.contains_key(&key);
         if self.results.len() >= 2 * MAX_RESULTS {
             // There is no room even for a rejection. The member asks again.
@@ -125,22 +125,26 @@ impl Server {
             self.store(cx, &key, BUSY, request.deadline);
             self.send_result(cx, &key, need);
         } else {
-            self.running_bytes += bytes;
-            self.running_ends.insert((request.deadline, key.clone()));
-            let handler = hash_name(&request.name);
-            let (received, deadline) = (cx.now(), request.deadline);
-            let confirmation = Confirmation::None;
-            self.running
-                .insert(key, Running { handler, received, deadline, bytes, need, confirmation });
-            self.confirm_early(cx, &request.from, handler, deadline - received);
-            cx.wake_at(request.deadline);
-            cx.publish(Event::Request(request));
+            self.start(cx, key, request, need);
         }
     }
 
-    /// A member sends only a window of unconfirmed requests, which leaves a
-    /// [slow handler](super::slow_handlers) idle. This confirms the newest such request, so that
-    /// the member sends another one.
+    /// Records a new request as running, and passes it to the caller of the node.
+    fn start(&mut self, cx: &mut Context<'_>, key: Key, request: IncomingRequest, need: Need) {
+        let (received, deadline, bytes) = (cx.now(), request.deadline, request.payload.len());
+        let handler = hash_name(&request.name);
+        let confirmation = Confirmation::None;
+        let running = Running { handler, received, deadline, bytes, need, confirmation };
+        self.running_bytes += bytes;
+        self.running_ends.insert((deadline, key.clone()));
+        self.running.insert(key, running);
+        self.confirm_early(cx, &request.from, handler, deadline - received);
+        cx.wake_at(deadline);
+        cx.publish(Event::Request(request));
+    }
+
+    /// Lets a member send a further request to a [slow handler](super::slow_handlers) with free
+    /// calls. The member sends only a window of unconfirmed requests, so this confirms the newest.
     fn confirm_early(
         &mut self,
         cx: &mut Context<'_>,
@@ -216,16 +220,16 @@ impl Server {
             self.send_result(cx, key, Need::Reliable);
             return self.delivery.add(cx, &key.0);
         }
-        // An early confirmation assumes a short answer. Longer ones by datagram would flood a slow
-        // path, so they wait until the member asks again. A late answer does not wait: the member's
-        // pauses double, so it may not ask before its deadline.
+        // An early confirmation has let the member send more requests, for answers of a known size.
         let has_grown =
             matches!(confirmation, Confirmation::Early { allowance } if len > allowance);
         let is_by_datagram = cx.path(&key.0).is_short(len);
-        let is_late = cx.now() - received > MAX_PACED_CALL.min((deadline - received) / 4);
         if has_grown && !is_by_datagram {
             self.early_backlog_end = Some(deadline);
         }
+        // Larger datagrams would flood a slow path, so they wait until the member asks again. A
+        // late answer does not: the member's pauses double, so it may not ask before its deadline.
+        let is_late = cx.now() - received > MAX_PACED_CALL.min((deadline - received) / 4);
         let awaits_repetition = has_grown && is_by_datagram && !is_late;
         if !awaits_repetition {
             self.send_result(cx, key, need);
@@ -278,6 +282,8 @@ impl Server {
         Some(running)
     }
 
+    /// Stores a result until the request's `deadline`, for repetitions. A result that exceeds a
+    /// datagram is dropped earlier, once it has arrived.
     fn store(&mut self, cx: &mut Context<'_>, key: &Key, result: Body<'_>, deadline: Instant) {
         let mut frame = frame::encode(key.1, result);
         let has_run = result != BUSY;
