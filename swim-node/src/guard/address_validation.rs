@@ -85,7 +85,6 @@ impl Validation {
         Self { sizes, ping_limits, reported: Vec::new() }
     }
 
-    /// Returns the bytes of the shortest validating ping.
     pub(crate) fn min_ping_len(&self) -> usize {
         self.sizes.ping
     }
@@ -104,7 +103,7 @@ impl Validation {
         let target = Target::Address(address);
         let quota = quota_of(update.reporter);
         let ping_len = self.sizes.ping_to(&update.update.id);
-        let mut last = None;
+        let mut finished = None;
         if let Some(known @ Challenge { state: State::Address(pending), .. }) =
             challenges.find(&target)
         {
@@ -113,10 +112,11 @@ impl Validation {
                     let cookie = known.cookie;
                     return self.add_update(challenges, cookie, update, ping_len, budget);
                 }
-                // A failed validation for an unknown peer does not reject a report from a member.
+                // The address has just failed. Only a member's report gets another try, and only if
+                // an unknown peer had caused the first one.
                 ValidationStage::Rejected if known.quota >= quota => return HoldResult::Rejected,
                 ValidationStage::Rejected | ValidationStage::Answered => {
-                    last = Some((known.cookie, pending.answered_by.clone()));
+                    finished = Some((known.cookie, pending.answered_by.clone()));
                 }
             }
         }
@@ -125,7 +125,7 @@ impl Validation {
         }
         // The new validation replaces the last one, but the member that answered stays accepted.
         let mut answered_by = None;
-        if let Some((cookie, member)) = last {
+        if let Some((cookie, member)) = finished {
             challenges.remove(cookie);
             answered_by = member;
         }
@@ -225,7 +225,7 @@ impl Validation {
         now: Instant,
     ) -> Option<ValidationStep> {
         let challenge = challenges.get_mut(cookie)?;
-        // Updates from members go first.
+        // While the transport is busy, the reports of members retry sooner, and so go first.
         let pause =
             if challenge.quota == Quota::MemberReports { BUSY_PAUSE } else { 5 * BUSY_PAUSE };
         let pending = pending(challenge)?;
@@ -239,9 +239,8 @@ impl Validation {
     }
 }
 
-/// Returns true if this member recently answered at `address`, and updates about the address had
-/// been dropped. An update about the member may have been among them, so the next one is accepted
-/// at once.
+/// Returns true if this member has just answered at `address`. That is remembered only if updates
+/// about the address were dropped, so that a repeat of the member's update needs no second ping.
 pub(crate) fn has_answered(challenges: &Challenges, address: SocketAddr, name: &str) -> bool {
     let state = challenges.find(&Target::Address(address)).map(|challenge| &challenge.state);
     let Some(State::Address(pending)) = state else { return false };

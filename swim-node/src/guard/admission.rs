@@ -137,6 +137,7 @@ impl Admission {
         let needs_validation = address.ip() != from.ip();
         let is_overridden = known.is_some_and(|it| update.incarnation < it.incarnation);
         let is_late = needs_validation || is_overridden;
+        // Only the address and the metadata are compared, even if the incarnation is outdated.
         let as_latest = UpdateRef { incarnation: u64::MAX, ..*update };
         let is_changed = known.is_none_or(|it| has_changes(it, &as_latest));
         if !is_late || !is_changed || self.is_forbidden(env, update.id, &address) {
@@ -189,13 +190,13 @@ impl Admission {
         let updates = messages.update_count();
         let mut room = self.max_members.saturating_sub(env.protocol.held_count());
         let mut can_replace_one = false;
-        let mut has_room = room > 0;
+        let mut table_has_room = room > 0;
         let may_lack_room = room == 0 || updates > room;
         if may_lack_room {
             // New members may replace those that died or left. A member's packet may replace all
             // of these, and that of an unknown peer only one.
             let reapable = env.protocol.reapable_count();
-            has_room |= reapable > 0;
+            table_has_room |= reapable > 0;
             match sender(env) {
                 Sender::Member => room += reapable,
                 Sender::Unknown => can_replace_one = reapable > 0,
@@ -205,7 +206,7 @@ impl Admission {
 
         // Views that differ only in rejected members are not compared again.
         let differences = &mut self.rejected_differences;
-        differences.update_room(has_room);
+        differences.update_room(table_has_room);
         let is_partner = differences.is_partner(from, by_stream);
         let skipped = differences.remove_known(messages, is_partner, env.protocol.view_hash(), now);
         env.counters.comparisons_withheld += skipped as u64;
@@ -226,9 +227,33 @@ impl Admission {
             return;
         }
 
-        // Otherwise each update needs a decision, and each new member takes one place.
         let pending_members = std::mem::take(&mut self.pending_members);
         let has_delta = messages.iter().any(|it| matches!(it, MessageRef::Delta { .. }));
+        self.decide_each(env, from, room, can_replace_one, messages);
+        self.remove_sync_requests(env, !pending_members.is_empty(), messages);
+
+        if !is_partner {
+            return;
+        }
+        // The packet answers this node's comparison. If nothing is left of its differences, they
+        // consist of rejected members, and are remembered.
+        if count_differences(messages) > 0 {
+            self.rejected_differences.handle_accepted();
+        } else if has_delta && !has_requests(messages) {
+            self.rejected_differences.handle_rejected(pending_members, now);
+        }
+    }
+
+    /// Decides about each update of a packet, and then about its new members together. There is
+    /// `room` for that many of them, and with `can_replace_one` for one more.
+    fn decide_each(
+        &mut self,
+        env: &mut Env,
+        from: SocketAddr,
+        mut room: usize,
+        mut can_replace_one: bool,
+        messages: &mut Messages<'_>,
+    ) {
         let mut adds_members = false;
         messages.retain_updates(|update| {
             let requester = self.sync_requester.as_ref();
@@ -257,22 +282,10 @@ impl Admission {
         if adds_members {
             self.decide_merge(env, from, messages);
         }
-        self.remove_sync_requests(env, !pending_members.is_empty(), messages);
-
-        if !is_partner {
-            return;
-        }
-        // The packet answers this node's comparison. If nothing is left of its differences, they
-        // consist of rejected members, and are remembered.
-        if count_differences(messages) > 0 {
-            self.rejected_differences.handle_accepted();
-        } else if has_delta && !has_requests(messages) {
-            self.rejected_differences.handle_rejected(pending_members, now);
-        }
     }
 
-    /// Removes a request for all members if its sender and this node reject each other's
-    /// incarnations. With an answer, only the sender would list the other members.
+    /// Removes the join request of an unknown node whose incarnation shows a clock that is decades
+    /// apart. With an answer, that node would list the members, but none of them would list it.
     fn check_clock_of_requester(&mut self, env: &mut Env, messages: &mut Messages<'_>) {
         let Some(requester) = &self.sync_requester else { return };
         let name = requester.name.clone();
@@ -337,7 +350,7 @@ impl Admission {
             Some(member) if self.admit.is_none() || !has_changes(member, update) => {
                 return UpdateDecision::Keep;
             }
-            // The list of failed members may have the member, although the protocol has not.
+            // The node lists failed members beyond the protocol's table, and may remove one there.
             None if is_forced_leave(update) => return UpdateDecision::Keep,
             None if !update.state.is_live() || update.address.is_none() => {
                 return UpdateDecision::Ignore;
@@ -386,7 +399,7 @@ impl Admission {
     /// Reaps members that died or left, if the table has no free place for each new member in a
     /// packet.
     pub(super) fn make_room(&self, env: &mut Env, messages: &mut Messages<'_>) {
-        // The packet may also revive a member that is reaped here, which then needs a place too.
+        // This repeats, because the packet may revive a reaped member, which needs a place too.
         loop {
             let free = self.max_members.saturating_sub(env.protocol.held_count());
             if messages.update_count() <= free {
@@ -408,7 +421,7 @@ impl Admission {
         }
     }
 
-    /// Notes a message of a digest exchange that is about to be sent.
+    /// Notes with which member this node compares views, before each message of the exchange.
     pub(crate) fn note_exchange(
         &mut self,
         env: &Env,

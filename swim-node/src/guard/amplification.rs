@@ -65,6 +65,7 @@ impl AnswerBudget {
     /// Decides how `answer` is sent, which adds `len` bytes. Takes these bytes off the budget if
     /// the answer goes by datagram.
     pub(crate) fn route(&mut self, answer: MessageRef<'_>, len: usize) -> AnswerRoute {
+        // `Evidence` refers to the `Gossip` before it, so it is withheld if that one was.
         let is_unrelated_evidence =
             !self.sent_gossip && matches!(answer, MessageRef::Evidence { .. });
         let route = match rule(answer).route {

@@ -103,8 +103,8 @@ impl Contacts {
         }
     }
 
-    /// Notes the end of an outage of the member at an address, or with `None` of this node, which
-    /// takes O(n). A stream can fail before anybody has noticed the outage.
+    /// Blames a failed stream on an outage that has just ended, because the stream may have failed
+    /// before anybody noticed the outage. `None` is an outage of this node, and takes O(n).
     pub(crate) fn handle_return(&mut self, address: Option<SocketAddr>, now: Instant) {
         let explain = |contact: &mut AddressContact| {
             if let Some(last) = &mut contact.last_stream {

@@ -55,14 +55,10 @@ impl DelayedSends {
         if self.delayed.len() == MAX_ADDRESSES {
             self.delayed.pop_front();
         }
-        self.delayed.push_back(DelayedMessages {
-            to,
-            messages: vec![(message, by_stream)],
-            since: now,
-        });
+        let messages = vec![(message, by_stream)];
+        self.delayed.push_back(DelayedMessages { to, messages, since: now });
     }
 
-    /// Removes what is delayed for an address.
     fn take(&mut self, to: &SocketAddr) -> Option<DelayedMessages> {
         let position = self.delayed.iter().position(|delayed| delayed.to == *to)?;
         self.delayed.remove(position)

@@ -182,11 +182,8 @@ impl MemberSources {
         visit("unidentified messages", self.waiting.len(), MAX_WAITING);
         let networks = || self.waiting.iter().map(|it| source(it.from.ip()));
         let waiting = networks().map(|network| networks().filter(|it| *it == network).count());
-        visit(
-            "unidentified messages per source",
-            waiting.max().unwrap_or(0),
-            MAX_WAITING_PER_SOURCE,
-        );
+        let fullest = waiting.max().unwrap_or(0);
+        visit("unidentified messages per source", fullest, MAX_WAITING_PER_SOURCE);
     }
 }
 

@@ -59,14 +59,15 @@ struct Check {
     timeout: Duration,
     presence: Presence,
     /// Whether the member has answered by datagram, or has answered the check before this one.
-    was_heard: bool,
+    has_weak_answer: bool,
 }
 
 impl Check {
+    /// Returns the result so far. If the stream brings none in time, a weak answer decides.
     fn presence(&self, now: Instant) -> Presence {
         let is_late = now.duration_since(self.started) >= self.timeout;
         match self.presence {
-            Presence::Unknown if is_late && self.was_heard => Presence::Present,
+            Presence::Unknown if is_late && self.has_weak_answer => Presence::Present,
             Presence::Unknown if is_late => Presence::Absent,
             presence => presence,
         }
@@ -105,18 +106,7 @@ impl Namesakes {
             MessageRef::SyncRequest { from } => Some(MemberId::from(from)),
             _ => None,
         });
-        let is_from_member = match packet.via {
-            Via::Datagram => matches!(packet.origin, Origin::Validated),
-            // A clone's datagram has the member's name, and counts as sent by that member.
-            Via::ValidatedAddress => {
-                let is_sender = |it: UpdateRef<'_>| env.live_address(it.id) == Some(packet.from);
-                matches!(packet.origin, Origin::Validated) && !all_updates(messages).any(is_sender)
-            }
-            Via::Request => requester.is_none() && env.is_member_stream(packet.from),
-            Via::Answer { .. } => env.is_validated(&packet.from),
-            Via::IdentifiedSender { .. } => false,
-        };
-        if is_from_member {
+        if is_from_member(env, packet, messages, requester.is_some()) {
             return;
         }
         let is_answer = matches!(packet.via, Via::Answer { .. });
@@ -155,8 +145,8 @@ impl Namesakes {
         }
     }
 
-    /// Returns true if a peer on this host was not admitted under this name. Its leave is not that
-    /// of the member.
+    /// Returns true if this node has refused a newcomer with this name on the host of `source`. A
+    /// leave from there is that of the newcomer, and must not remove the member.
     fn is_refused(&self, env: &Env, name: &str, source: SocketAddr) -> bool {
         if name == env.own_name() {
             return self.own_reported.is_some_and(|(newcomer, _)| newcomer.ip() == source.ip());
@@ -172,9 +162,9 @@ impl Namesakes {
         self.refusal
     }
 
-    /// Handles an update that places a new run of a live member at another address. Returns whether
-    /// the member still runs at its old one, and starts a check if that is not known. Returns
-    /// `Absent` for any other update.
+    /// Handles an update that places a new process with a live member's name at another address.
+    /// Returns whether the member still runs at its old one, and starts a check if that is not
+    /// known. Returns `Absent` for any other update, so that the update is accepted.
     fn presence_of_namesake(
         &mut self,
         env: &mut Env,
@@ -210,27 +200,19 @@ impl Namesakes {
             check.presence(now) == Presence::Present && now - check.started < CLONE_RETENTION
         };
         let earlier = self.checks.remove(&address);
-        let was_heard =
+        let has_weak_answer =
             earlier.is_some_and(|it| it.newcomer == newcomer && has_lately_answered(&it));
         self.checks.retain(|_, check| check.is_valid(now) || has_lately_answered(check));
         if self.checks.len() < MAX_CHECKS && ask(outbox, update.id, address) {
-            let presence = Presence::Unknown;
+            let (name, presence) = (update.id.into(), Presence::Unknown);
             let timeout = MAX_TIMEOUT.min(2 * env.protocol.probe_interval());
-            self.checks.insert(
-                address,
-                Check {
-                    name: update.id.into(),
-                    newcomer,
-                    started: now,
-                    timeout,
-                    presence,
-                    was_heard,
-                },
-            );
+            let check = Check { name, newcomer, started: now, timeout, presence, has_weak_answer };
+            self.checks.insert(address, check);
         }
         Presence::Unknown
     }
 
+    /// Reports a newcomer with this node's own name, at most once in [`ANSWER_VALIDITY`].
     fn report_own(&mut self, env: &mut Env, newcomer: SocketAddr) -> Presence {
         if self.own_reported.is_none_or(|(_, at)| env.now.duration_since(at) >= ANSWER_VALIDITY) {
             self.own_reported = Some((newcomer, env.now));
@@ -240,7 +222,8 @@ impl Namesakes {
         Presence::Present
     }
 
-    /// Handles a packet on a stream to `from`, which may answer a check.
+    /// Handles a packet on a stream to `from`, which may answer a check. The member is present only
+    /// if the agent there has its name, and lists itself as alive at that address.
     pub(crate) fn handle_answer(&mut self, env: &mut Env, from: SocketAddr, answer: &Messages<'_>) {
         let Some(check) = self.checks.get_mut(&from) else { return };
         let is_ack = |kind: &_| matches!(kind, Kind::Ack(Seq::Namesake, _));
@@ -260,7 +243,7 @@ impl Namesakes {
     /// Handles the ack by datagram. It counts only if no stream reaches the address.
     pub(crate) fn handle_ack(&mut self, from: SocketAddr, name: &str) {
         if let Some(check) = self.checks.get_mut(&from) {
-            check.was_heard |= check.name.as_str() == name;
+            check.has_weak_answer |= check.name.as_str() == name;
         }
     }
 
@@ -279,6 +262,22 @@ impl Namesakes {
     #[cfg(feature = "model")]
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
         visit("name conflict checks", self.checks.len(), MAX_CHECKS);
+    }
+}
+
+/// Returns true if a packet comes from a live member, and so not from a newcomer with its name.
+#[inline]
+fn is_from_member(env: &Env, packet: &Packet, messages: &Messages<'_>, is_join: bool) -> bool {
+    match packet.via {
+        Via::Datagram => matches!(packet.origin, Origin::Validated),
+        // A clone's datagram has the member's name, and counts as sent by that member.
+        Via::ValidatedAddress => {
+            let is_sender = |it: UpdateRef<'_>| env.live_address(it.id) == Some(packet.from);
+            matches!(packet.origin, Origin::Validated) && !all_updates(messages).any(is_sender)
+        }
+        Via::Request => !is_join && env.is_member_stream(packet.from),
+        Via::Answer { .. } => env.is_validated(&packet.from),
+        Via::IdentifiedSender { .. } => false,
     }
 }
 

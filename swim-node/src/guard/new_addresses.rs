@@ -6,6 +6,7 @@
 
 use std::cmp::Ordering;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use swim_core::{GossipProtocol, MemberState, MemberUpdate, MessageRef, UpdateRef};
@@ -53,33 +54,19 @@ impl NewAddresses {
         self.unreached.next_timeout()
     }
 
-    /// Holds back the updates in a packet that place members at unvalidated addresses, and opens
-    /// challenges for these. If the sender `is_unknown`, its updates about new members are removed
-    /// and returned: it may have sent them to a former member at this node's address, and belong to
-    /// another cluster.
+    /// Takes the updates that name unvalidated addresses out of a packet, and opens a challenge for
+    /// each address. Returns the updates that wait for an unknown sender to be identified instead.
     pub(super) fn hold_back(
         &mut self,
         env: &mut Env,
         challenges: &mut Challenges,
         admission: &mut Admission,
         packet: &mut Packet,
-        is_unknown: bool,
         messages: &mut Messages<'_>,
     ) -> Vec<MemberUpdate> {
-        let from = packet.from;
+        let sender = SenderTrust::of(env, packet);
+        let SenderTrust { from, by_stream, reporter, .. } = sender;
         let now = env.now;
-        // Like a stream, the answer to a question shows that the sender has its address.
-        let by_stream =
-            matches!(packet.via, Via::Request | Via::IdentifiedSender { is_live: false });
-        let is_answer = matches!(packet.via, Via::Answer { .. });
-        let is_fresh = is_answer && !packet.has_met_outage;
-        let is_member = !by_stream && env.is_validated(&from);
-        let reporter = if is_member { Reporter::Member } else { Reporter::Unvalidated };
-        let is_member_stream = by_stream && env.is_member_stream(from);
-        // The packet of an authenticated peer cannot be forged, and the peer can become a member. A
-        // ping to each address in it would cost a handshake for every pair of members.
-        let is_authenticated = env.transport.needs_handshakes()
-            && env.transport.authenticated_names(packet.source).is_some_and(|it| !it.is_empty());
         // Updates can name any address, even if the source is validated. So the pings to these
         // addresses have at most three times the bytes of a datagram.
         let mut own_budget = match packet.via {
@@ -93,67 +80,17 @@ impl NewAddresses {
         {
             budget = answers.bytes();
         }
-        // A stream shows the IP address of its sender. Members may report any address, and an
-        // unknown peer may report its own.
-        let sender_names = if by_stream { env.transport.authenticated_names(from) } else { None };
-        let is_about_sender = |env: &Env, name: &str, address: SocketAddr| {
-            let can_have_name =
-                sender_names.as_ref().is_none_or(|names| has_name(&*env.transport, names, name));
-            by_stream && address.ip() == from.ip() && can_have_name
-        };
-        // An update stays in the packet if it needs no validation. Any other one is dropped, waits
-        // for its sender to be identified, or waits for its address to answer.
         let mut from_unknown = Vec::new();
         messages.retain_updates(|update| {
-            let is_own = update.address.is_some_and(|at| is_about_sender(env, update.id, at));
-            // After a standstill of this node, a stream may be old. Its sender may have ended
-            // since, so its own record must not confirm it.
-            let may_have_waited = env.time < env.stale_until;
-            if is_own && may_have_waited && is_known(env, update) {
-                return false;
-            }
-            // A process that may have ended must answer a ping, whichever peer reports it.
-            let must_answer = may_have_ended(env, update, is_fresh, is_own);
-            if is_answer && !must_answer {
-                return true;
-            }
-            restore_last_address(&env.protocol, update);
-            let address =
-                if must_answer { update.address } else { new_address(&env.protocol, update) };
-            let Some(address) = address else { return true };
-            let location = env.location(update.id, address);
-            // A suspect answers no ping, but this node has had its address before the restart.
-            let is_stored_suspect = is_member
-                && update.state == MemberState::Suspect
-                && env.unlisted.unseen_address(update.id) == Some(address);
-            let is_trusted_report = is_member_stream || is_stored_suspect || is_own;
-            // If the transport has another peer at this address, a ping decides. The member may
-            // just have taken the address over.
-            if is_trusted_report && !must_answer && location != Location::Contradicted {
-                return true;
-            }
-            if has_answered(challenges, address, update.id) {
-                return true;
-            }
-            if admission.is_forbidden(env, update.id, &address) {
-                // Admission removes and counts this update, so no ping is needed.
-                return true;
-            }
-            admission.note_pending(update.id);
-            if !is_host_address(&address) {
-                env.counters.claims_refused_unproven += 1;
-                return false;
-            }
-            if is_unknown && env.protocol.held_record(update.id).is_none() {
-                from_unknown.push(update.to_update());
-                return false;
-            }
-            let is_backed_by_transport = location == Location::Confirmed
-                || (is_authenticated && location == Location::Unknown);
-            if is_backed_by_transport && !must_answer {
-                return true;
-            }
-            // Nothing else validates the address, so the update waits for the answer to a ping.
+            let (address, must_answer) = match sender.decide(env, challenges, admission, update) {
+                Decision::Keep => return true,
+                Decision::Drop => return false,
+                Decision::IdentifySender => {
+                    from_unknown.push(update.to_update());
+                    return false;
+                }
+                Decision::Ping { address, must_answer } => (address, must_answer),
+            };
             let pending = PendingUpdate { from, by_stream, reporter, update: as_alive(update) };
             let can_be_logged = pending.can_be_logged() && !must_answer;
             match self.validation.hold_back(challenges, address, pending, budget, now) {
@@ -200,6 +137,7 @@ impl NewAddresses {
                         .ask_by_stream(to, &[cookie::ping(cookie, 0)], Purpose::Validate)
                         .is_some();
                 if !is_sent {
+                    // Without a stream, the next step rejects the updates at once.
                     challenges.reschedule(cookie, Some(now));
                 }
             }
@@ -207,6 +145,7 @@ impl NewAddresses {
                 env.counters.claims_refused_unproven += updates.len() as u64;
                 for pending in updates {
                     let update = UpdateRef::from(&pending.update);
+                    // No answer was to be expected from a member that has left.
                     if env.unlisted.has_left(update.id, update.incarnation) {
                         continue;
                     }
@@ -243,11 +182,135 @@ impl NewAddresses {
     }
 }
 
+/// What happens to one update of a packet.
+enum Decision {
+    Keep,
+    Drop,
+    /// It waits until its sender is identified.
+    IdentifySender,
+    /// It waits until the member answers at `address`. `must_answer` is [`may_have_ended`].
+    Ping {
+        address: SocketAddr,
+        must_answer: bool,
+    },
+}
+
+/// What this node knows about the sender of a packet, and so about the addresses that it reports.
+struct SenderTrust {
+    from: SocketAddr,
+    reporter: Reporter,
+    /// Whether `from` cannot be forged: the sender has opened a stream, or answered a challenge.
+    by_stream: bool,
+    /// The names that such a sender has proved to the transport.
+    names: Option<Arc<[String]>>,
+    is_member_stream: bool,
+    /// Whether the sender has proved a name to a transport in which each peer costs a handshake.
+    is_authenticated: bool,
+    /// Whether the packet is a datagram from an address without a present or former member.
+    is_unknown: bool,
+    /// Whether the packet is on a stream that this node has opened.
+    is_answer: bool,
+    /// Whether it is such an answer, and no outage has ended while its stream was open.
+    is_fresh: bool,
+}
+
+impl SenderTrust {
+    #[inline]
+    fn of(env: &Env, packet: &Packet) -> Self {
+        let Packet { from, source, via, .. } = *packet;
+        let by_stream = matches!(via, Via::Request | Via::IdentifiedSender { is_live: false });
+        let is_answer = matches!(via, Via::Answer { .. });
+        let is_member = !by_stream && env.is_validated(&from);
+        Self {
+            from,
+            reporter: if is_member { Reporter::Member } else { Reporter::Unvalidated },
+            by_stream,
+            is_member_stream: by_stream && env.is_member_stream(from),
+            is_authenticated: env.transport.needs_handshakes()
+                && env.transport.authenticated_names(source).is_some_and(|it| !it.is_empty()),
+            names: if by_stream { env.transport.authenticated_names(from) } else { None },
+            is_unknown: matches!(packet.origin, Origin::Unvalidated { remembered: false, .. }),
+            is_answer,
+            is_fresh: is_answer && !packet.has_met_outage,
+        }
+    }
+
+    /// Returns true if an update places a member on the host from which the sender has connected.
+    /// With certificates, the sender must also have proved that member's name.
+    fn is_about_sender(&self, env: &Env, update: &UpdateRef<'_>) -> bool {
+        self.by_stream
+            && update.address.is_some_and(|address| address.ip() == self.from.ip())
+            && self.names.as_ref().is_none_or(|names| has_name(&*env.transport, names, update.id))
+    }
+
+    /// Decides whether the address in an update can be used at once, or what has to come first.
+    #[inline]
+    fn decide(
+        &self,
+        env: &mut Env,
+        challenges: &Challenges,
+        admission: &mut Admission,
+        update: &mut UpdateRef<'_>,
+    ) -> Decision {
+        let is_own = self.is_about_sender(env, update);
+        // After a pause of this node, a stream may be old. Its sender may have ended since, so its
+        // own record must not confirm that it is alive.
+        let may_have_waited = env.time < env.stale_until;
+        if is_own && may_have_waited && is_known(env, update) {
+            return Decision::Drop;
+        }
+        // A process that may have ended must answer a ping, whichever peer reports it.
+        let must_answer = may_have_ended(env, update, self.is_fresh, is_own);
+        if self.is_answer && !must_answer {
+            return Decision::Keep;
+        }
+        restore_last_address(&env.protocol, update);
+        let address = if must_answer { update.address } else { new_address(&env.protocol, update) };
+        let Some(address) = address else { return Decision::Keep };
+
+        // A member's stream may report any address, and another stream that of its sender. A
+        // suspect answers no ping, so the address that it had before this node's restart counts.
+        let is_stored_suspect = self.reporter == Reporter::Member
+            && update.state == MemberState::Suspect
+            && env.unlisted.unseen_address(update.id) == Some(address);
+        let is_trusted_report = self.is_member_stream || is_own || is_stored_suspect;
+        // If the transport has another peer at this address, a ping decides. The member may just
+        // have taken the address over.
+        let location = env.location(update.id, address);
+        let is_trusted = is_trusted_report && !must_answer && location != Location::Contradicted;
+        if is_trusted || has_answered(challenges, address, update.id) {
+            return Decision::Keep;
+        }
+        if admission.is_forbidden(env, update.id, &address) {
+            // Admission removes and counts this update, so no ping is needed.
+            return Decision::Keep;
+        }
+
+        admission.note_pending(update.id);
+        if !is_host_address(&address) {
+            env.counters.claims_refused_unproven += 1;
+            return Decision::Drop;
+        }
+        // An unknown sender may belong to another cluster, which had a member at this node's
+        // address. Its new members must not merge the two clusters.
+        if self.is_unknown && env.protocol.held_record(update.id).is_none() {
+            return Decision::IdentifySender;
+        }
+        // The packet of an authenticated peer cannot be forged, and the peer can become a member. A
+        // ping to each address in it would cost a handshake for every pair of members.
+        let is_backed_by_transport = location == Location::Confirmed
+            || (self.is_authenticated && location == Location::Unknown);
+        if is_backed_by_transport && !must_answer {
+            return Decision::Keep;
+        }
+        Decision::Ping { address, must_answer }
+    }
+}
+
 /// Returns true if an update would make a process live that may have ended. Either its sender has
-/// missed an end that this node saw, or the packet has waited during this node's standstill.
+/// missed an end that this node saw, or the packet has waited while this node was paused.
 ///
-/// `is_fresh` says that the packet has not waited: it answers a stream that this node has opened
-/// after the standstill. `is_own` says that it comes from the member's host, which is then not silent.
+/// A packet that `is_fresh` has not waited. An update that `is_own` comes from the member's host.
 fn may_have_ended(env: &Env, update: &UpdateRef<'_>, is_fresh: bool, is_own: bool) -> bool {
     let is_stale = env.time < env.stale_until && !is_fresh;
     let is_doubtful = is_stale

@@ -65,11 +65,12 @@ impl Bucket {
     /// Takes a token. Returns false if none is left.
     pub(crate) fn take(&mut self, rate: Rate, now: Instant) -> bool {
         let next = self.0.map_or(now, |next| next.max(now));
-        let may = next == now || next - now <= rate.burst;
-        if may {
+        // Each token moves `next` further into the future, up to the length of the burst.
+        let has_token = next == now || next - now <= rate.burst;
+        if has_token {
             self.0 = Some(next + rate.each);
         }
-        may
+        has_token
     }
 
     /// Returns the token that was taken last.
@@ -107,6 +108,7 @@ impl SourceLimits {
         }
         let hash = self.secret.hash(key) as usize;
         let first = hash % BUCKETS;
+        // The distance is never 0, so the two buckets differ.
         let distance = 1 + hash / BUCKETS % (BUCKETS - 1);
         let second = (first + distance) % BUCKETS;
         // Both buckets give a token, and one is enough.
@@ -116,6 +118,7 @@ impl SourceLimits {
         (has_first || has_second) && self.all.take(self.rate.times(TOTAL_FACTOR), now)
     }
 
+    /// Takes a token from the bucket at a place in the table, and gives it an entry if it has none.
     fn take_at(&mut self, place: usize, now: Instant) -> bool {
         if let Ok(at) = self.buckets.binary_search_by_key(&place, |it| it.0) {
             return self.buckets[at].1.take(self.rate, now);

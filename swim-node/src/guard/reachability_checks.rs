@@ -94,6 +94,7 @@ impl ReachabilityCheck<'_> {
             }
             PingResult::Answered { .. } if listed == Some(address) => Reachability::Reached,
             PingResult::Pending | PingResult::Answered { is_late: false } => Reachability::Pending,
+            // The node answers and has had time to join, but is not listed at this address.
             PingResult::Answered { is_late: true } => Reachability::Unreached(match listed {
                 Some(_) => UnreachedReason::NameConflict,
                 None => UnreachedReason::Rejected,

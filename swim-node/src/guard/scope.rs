@@ -82,9 +82,9 @@ fn permission(message: MessageRef<'_>) -> Permission {
 }
 
 impl Guard {
-    /// Splits the packet of a peer that this node may reject. Returns `None` if all its messages
-    /// may be handled. It must precede the checks of updates, which ping addresses and reap
-    /// members.
+    /// Splits the packet of a peer that this node may reject: some messages are handled now, and
+    /// the rest waits for the peer's admission. Returns `None` if all may be handled now. It must
+    /// precede the checks of updates, which ping addresses and reap members.
     pub(crate) fn restrict(
         &mut self,
         env: &mut Env,
@@ -141,7 +141,8 @@ impl Guard {
         Some(Restricted { permitted, rest })
     }
 
-    /// Returns the sender of a packet, unless it is accepted or may be a member.
+    /// Finds the sender of a packet, by the table at the top of this file. Returns `None` if the
+    /// packet needs no restriction, because its sender is accepted or may be a member.
     fn unaccepted_sender(
         &mut self,
         env: &Env,
@@ -170,7 +171,8 @@ impl Guard {
                 if name.is_some_and(|name| env.is_live(name)) {
                     self.former_hosts.remove(source.ip());
                 }
-                // Any other host may be the proxy of a member.
+                // A stream without any name may come from the proxy of a member. So it is only
+                // restricted if a former member or a rejected peer has had its host.
                 let is_former_host =
                     || self.former_hosts.has(source.ip()) && !env.is_member_stream(source);
                 if name.is_none() && proved_names.is_none() && !is_former_host() {
@@ -216,8 +218,8 @@ impl Guard {
         has_quota
     }
 
-    /// Keeps the messages of a peer that may yet be admitted, and asks for its record if the packet
-    /// lacks that. Returns those of a stream, which cannot wait.
+    /// Stores the messages of a peer that may yet be admitted, and asks for its record if the
+    /// packet lacks that. A stream cannot wait, so its messages are returned to the caller instead.
     fn withhold(
         &mut self,
         env: &mut Env,
@@ -274,6 +276,7 @@ impl Guard {
     }
 
     /// Empties the member list in an answer if admission has removed the record of its `sender`.
+    /// Notes the reason in `packet`, which decides how the join ends.
     pub(super) fn check_view(
         &self,
         env: &Env,
@@ -286,7 +289,8 @@ impl Guard {
             return;
         }
         let has_others = all_updates(messages).any(|it| is_live(&it));
-        packet.rejected_view = Some(if packet.has_first_members && !has_others {
+        let stays_single_node = packet.has_first_members && !has_others;
+        packet.rejected_view = Some(if stays_single_node {
             RejectedView::All
         } else if self.admission.rejected_merge.as_ref() == Some(sender) {
             RejectedView::Merge
@@ -299,8 +303,8 @@ impl Guard {
         });
     }
 
-    /// Notes the agent `name` that has answered a question. Returns false if the next `step` must
-    /// not be taken: this node would reject the agent, so a reconnect would only mislead it.
+    /// Handles the agent `name` that has answered a question, and lists it as an applicant if it
+    /// needs admission. Returns false if `step` would reconnect to an agent that this node rejects.
     pub(super) fn note_identified(&mut self, env: &Env, name: &str, step: &Identified) -> bool {
         match step {
             Identified::Send(to, _) => return !self.admission.is_forbidden(env, name, to),
@@ -355,7 +359,8 @@ fn is_about(name: &MemberId, update: &UpdateRef<'_>) -> bool {
     update.id == name.as_str() && !is_forced_leave(update)
 }
 
-/// Returns true if an update is about the sender of its packet.
+/// Returns true if an update is about the sender of its packet. A sender without a name is
+/// recognized by its address or its certificate.
 fn is_own_record(env: &Env, packet: &Packet, peer: &Peer, update: &UpdateRef<'_>) -> bool {
     if let Some(name) = &peer.name {
         return is_about(name, update);

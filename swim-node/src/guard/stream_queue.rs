@@ -150,9 +150,11 @@ impl<S, T> StreamQueue<S, T> {
         }
     }
 
-    /// Returns whether to accept the next stream. When the queue is full, the stream stays in the
-    /// kernel, but only while many hosts are served quickly. Otherwise streams of members could
-    /// wait there unseen, because the kernel does not show which streams belong to members.
+    /// Returns whether to accept the next stream.
+    ///
+    /// A full queue leaves streams in the kernel only in a short burst from many hosts. If it moves
+    /// slowly or one host fills it, it accepts them and closes the excess. The streams of members
+    /// would otherwise wait in the kernel, unseen behind those of a flooding host.
     pub fn has_room(&self, now: Instant) -> bool {
         let is_fast = self.waiting.front().is_some_and(|first| now - first.since < SHORT_WAIT);
         if self.waiting.len() < self.max_waiting || !is_fast {
@@ -245,13 +247,14 @@ impl<S, T> StreamQueue<S, T> {
         }
     }
 
-    /// Returns the next stream to serve, if a slot is free.
+    /// Returns the next stream to serve, if a slot is free or another host has to give one up.
     fn next(&mut self, now: Instant) -> Option<(S, SocketAddr)> {
         while self.waiting.front().is_some_and(|first| now - first.since >= WAIT_TIMEOUT) {
             self.waiting.pop_front();
             self.closed += 1;
         }
         let shares = Shares::count(self.served.iter().map(|stream| stream.host));
+        // One stream of a member and one of an unknown peer compete. The less served host is first.
         let mut candidates = Vec::new();
         candidates.extend(self.first_waiting(true, &shares));
         candidates.extend(self.first_waiting(false, &shares));

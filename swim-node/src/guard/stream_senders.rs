@@ -58,7 +58,7 @@ pub(crate) struct StreamSenders {
     cookies: Secret,
 }
 
-/// Returns the numbers in the acks of a packet that belong to no probe, each with its name.
+/// Returns the tickets, digests and cookies in a packet, each with a name. All travel as acks.
 fn numbers<'a>(messages: &'a Messages<'_>) -> impl Iterator<Item = (u64, &'a str)> {
     messages.iter().filter_map(|message| match Kind::read(message) {
         Kind::Ack(Seq::Cookie(number), name) => Some((number, name)),
@@ -66,7 +66,7 @@ fn numbers<'a>(messages: &'a Messages<'_>) -> impl Iterator<Item = (u64, &'a str
     })
 }
 
-/// Part of the wire format, so it must not depend on the platform.
+/// Hashes a ticket. This is part of the wire format, so it must not depend on the platform.
 fn digest(ticket: u64) -> u64 {
     Seq::Cookie(Secret::new(u128::from(ticket).to_le_bytes()).hash(())).write()
 }
@@ -125,7 +125,8 @@ impl StreamSenders {
         }
     }
 
-    /// Stores the digest in a packet, if the packet also has the cookie of the open question.
+    /// Handles the answer to [`ask`](Self::ask), which is two acks: the digest, and the cookie of
+    /// the question. Stores the digest if the cookie is right.
     pub(crate) fn handle_answer(&mut self, env: &Env, messages: &Messages<'_>) {
         let mut numbers = numbers(messages);
         let Some((digest, _)) = numbers.next() else { return };

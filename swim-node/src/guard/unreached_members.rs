@@ -45,7 +45,6 @@ impl UnreachedMembers {
         Some(std::mem::take(&mut self.updates))
     }
 
-    /// Starts the pause after a request.
     pub(crate) fn start_pause(&mut self, now: Instant) {
         self.paused_until = Some(now + MAX_DELAY);
     }

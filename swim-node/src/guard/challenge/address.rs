@@ -112,7 +112,6 @@ impl PendingAddress {
         }
     }
 
-    /// Returns true if the address was not pinged yet.
     pub(crate) fn is_first_ping_due(&self) -> bool {
         matches!(self.stage, ValidationStage::Pinged { sent: 0, .. })
     }
@@ -128,11 +127,12 @@ impl PendingAddress {
         }
     }
 
-    /// Adds an update, and keeps the newest one of each member. If there are too many, an update
-    /// from an unknown peer is dropped first, unless its sender has the address `own_ip` itself.
-    pub(crate) fn add(&mut self, new: PendingUpdate, own_ip: IpAddr) -> HoldResult {
+    /// Adds an update, and keeps the newest one of each member. Updates have priority if they come
+    /// from a member, or from the host that is being validated. If there are too many, the oldest
+    /// one without priority makes room. Only an update with priority displaces another such one.
+    pub(crate) fn add(&mut self, new: PendingUpdate, pinged_host: IpAddr) -> HoldResult {
         let has_priority = |update: &PendingUpdate| {
-            update.reporter == Reporter::Member || update.from.ip() == own_ip
+            update.reporter == Reporter::Member || update.from.ip() == pinged_host
         };
         let is_same = |pending: &&mut PendingUpdate| {
             pending.update.id == new.update.id && has_priority(pending) == has_priority(&new)

@@ -53,7 +53,7 @@ impl Check {
         (Some(self.pings), Some(next_ping.unwrap_or(end)))
     }
 
-    /// Handles an ack of the joining node, or of another member at its address.
+    /// Handles an ack of the joining node, or of another member at its address. The former wins.
     pub(crate) fn handle_ack(&mut self, is_joining_node: bool) {
         self.is_answered = Some(is_joining_node || self.is_answered == Some(true));
     }

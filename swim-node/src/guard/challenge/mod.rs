@@ -113,7 +113,6 @@ impl Challenges {
         Self { secret, next_number: 0, by_cookie, by_target, by_age, schedule }
     }
 
-    /// Returns the number of challenges in a quota.
     pub(crate) fn count(&self, quota: Quota) -> usize {
         self.by_age[quota as usize].len()
     }
@@ -185,7 +184,6 @@ impl Challenges {
         challenge.due = due;
     }
 
-    /// Returns when the next step is due.
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
         self.schedule.first_key_value().map(|((due, ..), _)| *due)
     }
