@@ -41,7 +41,8 @@ impl NodeCore {
     /// Fires the timers of the protocol.
     pub(super) fn handle_protocol_timeouts(&mut self) {
         let Self { env, outbox, actions, .. } = self;
-        // With certificates, the transport must show which member is at an address.
+        // A datagram to a live member skips the queue of actions, except with certificates. The
+        // transport must then show which member is at the address.
         let is_plain = !outbox.proves_names();
         env.protocol.handle_timeout_ref(env.now, &mut |action| match action {
             ActionRef::Send { to, message, by_stream: false, to_live: true, again, .. }
@@ -57,6 +58,7 @@ impl NodeCore {
     /// Passes a message that has passed all checks to the protocol.
     pub(super) fn pass_to_protocol(&mut self, packet: &mut Packet, message: MessageRef<'_>) {
         let Packet { from, origin, is_from_live_member, .. } = packet;
+        // The node keeps its own notes of deaths and leaves, unless their sender is unvalidated.
         if !matches!(origin, Origin::Unvalidated { .. }) && has_gone_member(message) {
             self.resolve_left_members(message);
             if self.view.note_own_death(&self.env, *from, message) {
@@ -78,6 +80,7 @@ impl NodeCore {
             }
             action => push_action(actions, action),
         });
+        // Acks and their paths show which members are lossy or unreachable.
         view.outliers.record_message(env.now, env.time);
         if let Some((member, answer)) = env.protocol.take_answer() {
             view.outliers.record_answer(member.as_str(), answer, env.now);
@@ -172,6 +175,7 @@ impl NodeCore {
         }
     }
 
+    /// Passes a change of a member to each mechanism that keeps state about members.
     fn handle_member_event(&mut self, event: MemberEvent) {
         self.joiner.handle_member_event(&event, self.view.members(), self.env.now);
         self.guard.handle_member_event(&event);
@@ -181,17 +185,17 @@ impl NodeCore {
             self.guard.namesakes.forget(&event.address);
         }
         if has_joined || event.kind == EventKind::Refuted {
-            // `None` stands for this node itself.
+            // An outage of that member has ended. `None` stands for this node itself.
             let other = (event.member.as_str() != self.env.own_name()).then_some(event.address);
             self.guard.contacts.handle_return(other, self.env.now);
             self.outbox.streams.handle_return(other);
         }
-        let starts_or_ends_run =
+        let starts_or_ends_process =
             matches!(event.kind, EventKind::Joined | EventKind::Died | EventKind::Left)
                 || event.reason == Reason::Restarted
                 || event.old_address.is_some();
         match &mut self.watcher {
-            Some(watcher) if starts_or_ends_run => watcher.note_change(self.env.now),
+            Some(watcher) if starts_or_ends_process => watcher.note_change(self.env.now),
             Some(watcher) if event.old_state != event.state => {
                 watcher.note_state(event.address, self.env.now);
             }
@@ -213,7 +217,7 @@ impl NodeCore {
         origin: &mut Origin,
     ) {
         let Self { env, guard, joiner, outbox, .. } = self;
-        // The datagram at hand may have made its sender a member.
+        // If the datagram at hand has made its sender a member, the amplification limit ends.
         let is_new_member = matches!(origin, Origin::Unvalidated { from, .. } if *from == to)
             && env.is_validated(&to);
         if by_stream && matches!(message, MessageRef::Ping { .. }) {

@@ -1,6 +1,8 @@
 //! Reports the results of streams to the protocol, as evidence for and against crashes.
 //!
-//! If the transport has a port for watches, only the streams to that port are evidence.
+//! A *watch* is an idle stream to a member, whose close suggests a crash. A refused connection then
+//! confirms the crash, and any packet of the member disproves it. If the transport has a separate
+//! port for watches, only the streams to that port are evidence.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -56,6 +58,8 @@ impl NodeCore {
         }
     }
 
+    /// Reports a stream that was refused, that could not be opened, or that was a watch which the
+    /// member has closed.
     pub(super) fn report_end(
         &mut self,
         id: StreamId,
@@ -84,8 +88,9 @@ impl NodeCore {
         }
     }
 
-    /// Reports the names that a peer has proved at its port for watches. A pattern that matches the
-    /// member fits a successor too, and so shows nothing.
+    /// Reports the names that a peer has proved at its port for watches. The member's exact name
+    /// shows that it runs. A certificate that is not valid for it shows that another process has
+    /// its address. A pattern that matches the member fits both, and so shows nothing.
     fn report_certificate(&mut self, stream: &OpenStream, names: &[String]) {
         for name in names {
             self.report_of(name, stream.to, Connection::Received);
@@ -116,13 +121,14 @@ impl NodeCore {
         }
     }
 
-    /// Reports the member that names itself in a packet, because the protocol does not get each
-    /// message.
+    /// Reports that the member which names itself in a packet has not crashed. The protocol would
+    /// miss that, because the node handles or drops some messages itself.
     #[inline]
     pub(super) fn report_sender(&mut self, packet: &Packet, messages: &Messages<'_>) {
         if !self.env.protocol.has_crash_evidence() {
             return;
         }
+        // An answer on a stream also shows that the member accepts connections.
         let is_acceptance = matches!(packet.via, Via::Answer { .. })
             && self.watcher.is_some()
             && !self.outbox.streams.has_watch_port;
@@ -135,8 +141,8 @@ impl NodeCore {
         }
     }
 
-    /// Reports a packet, because frames, events and queries outweigh refusals too. Call it after the
-    /// messages of the packet, which may show a successor.
+    /// Reports any packet from a member's address as evidence against its crash. Call it after the
+    /// messages of the packet, which may show that another process has that address.
     #[inline]
     pub(super) fn report_packet(&mut self, from: SocketAddr) {
         if self.env.protocol.has_crash_evidence() {

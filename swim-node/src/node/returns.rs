@@ -16,20 +16,22 @@ pub(super) enum Gap {
 }
 
 impl NodeCore {
-    /// Compares the two clocks. That costs too much for each probe.
+    /// Detects that the host has slept, by comparing the system clock with the monotonic one. That
+    /// costs too much to do it for each probe.
     pub(super) fn check_for_sleep(&mut self) {
         if let Some(lasted) = self.wake_up.detect_sleep(&self.env) {
             self.handle_return(Gap::Sleep, lasted);
         }
     }
 
+    /// Informs the mechanisms of a gap that has just ended, so that they blame no member for it.
     #[cold]
     pub(super) fn handle_return(&mut self, gap: Gap, lasted: Duration) {
         let Self { env, joiner, outbox, view, wake_up, .. } = self;
         joiner.acceptance.recount_probes(env.now);
         match gap {
-            // The protocol sees this gap on its own clock. `set_time` has suspended the lead,
-            // because that must precede the new time.
+            // The protocol sees this gap on its own clock. `set_time` has already suspended this
+            // node's claim to be the leader.
             Gap::Standstill => {
                 wake_up.record_standstill(env, lasted);
                 view.isolation.record_standstill(lasted, env.now);

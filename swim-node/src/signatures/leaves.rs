@@ -48,7 +48,6 @@ impl SignedLeaves {
         self.order.is_empty()
     }
 
-    /// Returns the signature under the leave of a member.
     pub(super) fn get(&self, member: &MemberId) -> Option<Signature> {
         let (incarnation, signature) = self.by_member.get(member)?;
         let subject = Signed::Leave { member: member.clone(), incarnation: *incarnation };

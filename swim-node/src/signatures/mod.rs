@@ -78,7 +78,7 @@ impl Signatures {
             Some(replaced) => self.bytes -= replaced.len(),
             None => order.push_back(subject),
         }
-        // The limit of bytes drops only events, and leaves as many of them as there can be answers.
+        // Too many bytes shorten only a queue that is longer than `MAX_ANSWERS`: that of events.
         while (order.len() > max || (self.bytes > MAX_ALL_BYTES && order.len() > MAX_ANSWERS))
             && let Some(oldest) = order.pop_front()
         {
@@ -119,7 +119,6 @@ impl Signatures {
         }
     }
 
-    /// Signs a statement of this node.
     pub(crate) fn sign_one(&self, statement: &Statement<'_>) -> Option<Arc<[u8]>> {
         self.transport.sign(&statement.text(&self.cluster)).map(Into::into)
     }
@@ -190,7 +189,7 @@ impl Signatures {
             Statement::leaves_in(message).filter_map(|it| self.leaves.get(&it.origin().into()));
         let mut signed: Vec<_> = signed.collect();
         if signed.len() > MAX_LEAVES_SENT {
-            // The others follow with later messages, because the receiver keeps them.
+            // Each message takes the next few in turn, so the receiver collects all over time.
             let first = self.leaves_sent % signed.len();
             signed.rotate_left(first);
             self.leaves_sent = self.leaves_sent.wrapping_add(MAX_LEAVES_SENT);

@@ -38,7 +38,6 @@ impl<'a> Statement<'a> {
         }
     }
 
-    /// Returns the leaves in a message.
     pub(crate) fn leaves_in(message: MessageRef<'a>) -> impl Iterator<Item = Self> {
         let leaves = updates(message).filter(|update| update.state == MemberState::Left);
         leaves.map(|update| Self::Leave { member: update.id, incarnation: update.incarnation })
