@@ -5,11 +5,11 @@
 //!
 //! 1. A node is *absent* if too few of its pings were answered for a while. It was cut off, alone
 //!    or with a minority, or it stood still. All other members are then *unconfirmed*.
-//! 2. The ack of a later ping ends the absence. Earlier packets may have waited in a socket, so they
-//!    confirm nothing.
-//! 3. The node then *catches up*: in each period, it compares views with one member and probes a few
-//!    others. An ack confirms a member, and so does a peer's record. The node gives out no member
-//!    list meanwhile, because that would be incomplete.
+//! 2. The ack of a later ping ends the absence. Earlier packets may have waited in a socket, so
+//!    they confirm nothing.
+//! 3. The node then *catches up*, in one *round* per period: it compares views with one member and
+//!    probes a few others. An ack confirms a member, and so does a peer's record. The node gives
+//!    out no member list meanwhile, because that would be incomplete.
 //!
 //! An unconfirmed member travels as a [`question`]. It stays unconfirmed until its verdict at most.
 //! A suspect also becomes unconfirmed if a peer reports its death well before this node's verdict.
@@ -29,8 +29,8 @@ use crate::time::Time;
 const LONGEST_GAP: Duration = Duration::from_secs(30);
 /// Shortest such limit, in probe intervals. Lost packets alone must not reach it.
 const MIN_GAP_INTERVALS: u32 = 5;
-/// A period with an ack makes up for so many. A node is therefore never absent while half of its
-/// periods have one.
+/// Number of periods by which a period with an ack moves the deadline. A node is therefore never
+/// absent while half of its periods have an ack.
 const PERIODS_PER_ACK: u32 = 2;
 /// Maximum number of periods in which a node catches up. Lasting trouble must not block joins.
 const MAX_ROUNDS: u8 = 15;
@@ -98,11 +98,11 @@ struct Round {
 }
 
 impl Round {
-    /// Returns true if a further round would confirm nobody. Some of the `unconfirmed` members may
-    /// not have failed a probe yet.
+    /// Returns true if the catching up ends after this round. `unconfirmed` members remain, and
+    /// `has_untried` is true if one of them is not a suspect yet.
     fn is_final(self, unconfirmed: usize, has_untried: bool) -> bool {
         match self.number {
-            // The first round also brings the members that have joined meanwhile.
+            // No request was sent yet. The first one also brings the members that joined meanwhile.
             0 => false,
             1 => unconfirmed == 0,
             MAX_ROUNDS.. => true,
@@ -168,7 +168,7 @@ impl<P: Profile> Engine<P> {
         if now > self.membership.absence.deadline {
             self.membership.absence = Absence {
                 phase: Phase::Absent,
-                // The ack of a ping from this absence can be outdated by the next one.
+                // If another such gap passes without an ack, the pings until then become stale too.
                 deadline: now + longest_gap(&self.cx.config),
                 has_ack: false,
                 last_stale_seq: self.detection.probes.last_seq,
@@ -192,7 +192,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Moves the deadline on at the start of a period, and lets the next round begin. O(1).
+    /// Runs at the start of a period. If the last period had an ack, it postpones the time at which
+    /// this node is absent. While the node catches up, it allows the next round. O(1).
     pub(crate) fn follow_absence<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.end_absence_of_single_node();
         if !self.cx.has_listening_clock() {
@@ -219,7 +220,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Handles an ack that names a `member`, after the probes have.
+    /// Confirms a live `member` if its ack answers a ping from after the last absence began. Such
+    /// an ack also ends that absence, and continues the catching up.
     #[inline]
     pub(crate) fn confirm_by_ack<O: Output<P>>(
         &mut self,
@@ -230,8 +232,8 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let absence = &mut self.membership.absence;
-        // The acks in the check of a crash do not count. A relay sends them for any packet of the
-        // member, which may have waited in a socket.
+        // An ack with `Seq::TryStream` belongs to the check of a crash, and does not count. A relay
+        // sends it for any packet of the member, which may have waited in a socket.
         let Seq::Probe(seq) = Seq::read(Seq::inquired(seq).unwrap_or(seq)) else { return };
         let is_fresh = absence.last_stale_seq < seq && seq <= self.detection.probes.last_seq;
         if !is_fresh || !self.cx.table.is_live(member) {
@@ -247,11 +249,13 @@ impl<P: Profile> Engine<P> {
         }
     }
 
+    /// Starts to catch up, because `member` has answered. The unconfirmed members become a list of
+    /// all live ones, so that they can be confirmed one by one.
     #[cold]
     fn end_absence(&mut self, now: Time, member: MemberIdx) {
         let absence = &mut self.membership.absence;
-        absence.phase =
-            Phase::CatchingUp(Round { number: 0, member, unconfirmed: 0, is_due: true });
+        let before_first_round = Round { number: 0, member, unconfirmed: 0, is_due: true };
+        absence.phase = Phase::CatchingUp(before_first_round);
         absence.deadline = now + longest_gap(&self.cx.config);
         let live = self.cx.table.ring.members().iter().copied();
         self.cx.table.unconfirmed = Unconfirmed::These(live.collect());
@@ -273,7 +277,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Asks the member that has just answered about all others, once in a period. O(n).
+    /// Runs the next round of catching up, at most once in a period: asks `member`, which has just
+    /// answered, for its records of the unconfirmed members. Or ends the catching up. O(n).
     #[cold]
     fn catch_up<O: Output<P>>(
         &mut self,
@@ -286,16 +291,15 @@ impl<P: Profile> Engine<P> {
         if !last.is_due {
             return;
         }
-        let mut members = Vec::from_iter(self.cx.table.unconfirmed.after_return());
-        let is_untried = |it: MemberIdx| self.state(it) == Some(MemberState::Alive);
-        if last.is_final(members.len(), members.iter().copied().any(is_untried)) {
+        let unconfirmed = Vec::from_iter(self.cx.table.unconfirmed.after_return());
+        let has_untried = unconfirmed.iter().any(|&it| self.state(it) == Some(MemberState::Alive));
+        if last.is_final(unconfirmed.len(), has_untried) {
             self.membership.absence.phase = Phase::Present;
             return;
         }
         let number = last.number + 1;
-        let unconfirmed = members.len();
-        self.membership.absence.phase =
-            Phase::CatchingUp(Round { number, member, unconfirmed, is_due: false });
+        let round = Round { number, member, unconfirmed: unconfirmed.len(), is_due: false };
+        self.membership.absence.phase = Phase::CatchingUp(round);
         let is_direct = self.cx.table.lives_at(member, source.address);
         // After an ack through a relay, only that relay is known to be reachable.
         let peer = if is_direct { Some(member) } else { self.bridge(now) };
@@ -304,7 +308,14 @@ impl<P: Profile> Engine<P> {
         }
         // The first round usually confirms all members that run. Nobody else checks the rest, so
         // later rounds probe them.
-        while number > 1 && !members.is_empty() && self.cx.budget.take_reported_probe() {
+        if number > 1 {
+            self.probe_some_of(now, unconfirmed, out);
+        }
+    }
+
+    /// Probes random ones of these members, as many as the budget of this period allows.
+    fn probe_some_of<O: Output<P>>(&mut self, now: Time, mut members: Vec<MemberIdx>, out: &mut O) {
+        while !members.is_empty() && self.cx.budget.take_reported_probe() {
             let member = members.swap_remove(self.cx.rng.below(members.len()));
             self.probe(now, member, out);
         }
@@ -315,7 +326,8 @@ impl<P: Profile> Engine<P> {
         self.membership.absence.phase == Phase::Absent
     }
 
-    /// Returns true if the confirmed members are all that this node can find.
+    /// Returns true if this node may give out its member list. After an absence, that waits until
+    /// all members are confirmed, or the catching up has ended.
     pub(crate) fn has_whole_list(&self) -> bool {
         match self.membership.absence.phase {
             Phase::Present => true,
@@ -324,7 +336,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Returns the suspects that have not answered since this node's return, or a peer's verdict.
+    /// Returns the suspects that have not answered since this node's return from an absence, or
+    /// since a peer reported their death.
     pub(crate) fn unconfirmed_suspects(&self) -> impl Iterator<Item = MemberIdx> {
         let members = self.cx.table.unconfirmed.after_return();
         members.filter(|&it| self.state(it) == Some(MemberState::Suspect))
@@ -346,13 +359,8 @@ impl<P: Profile> Engine<P> {
         let is_silent = record.state() == MemberState::Dead || is_unconfirmed_suspect;
         if is_silent && record.incarnation <= incarnation {
             let cause = Cause { by: None, reason };
-            self.suspector(out).mark_gone(
-                now,
-                member,
-                MemberState::Left,
-                record.incarnation,
-                cause,
-            );
+            let known = record.incarnation;
+            self.suspector(out).mark_gone(now, member, MemberState::Left, known, cause);
             self.gossiper(out).dequeue(member);
         }
     }

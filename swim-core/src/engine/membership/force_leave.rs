@@ -147,8 +147,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Reaps the members that this node has removed, because its cluster has ignored that. The
-    /// removals would otherwise spread when the cluster accepts this node again.
+    /// Reaps the members that this node has forced to leave. It is called when the cluster excludes
+    /// this node, and so has ignored those orders. They must not spread when the node is back.
     pub(crate) fn drop_own_removals<O: Output<P>>(&mut self, out: &mut O) {
         let removed = self.membership.forced_leaves.removed.iter();
         let own = removed.filter(|(_, (_, by))| *by == Some(self.cx.table.me));
@@ -160,8 +160,9 @@ impl<P: Profile> Engine<P> {
     /// Sends some forced leaves along with a comparison of views. The comparison covers live
     /// members only, so it does not find a forced leave that gossip missed.
     pub(crate) fn send_forced_leaves<O: Output<P>>(&mut self, to: Dest<P::Address>, out: &mut O) {
-        // Without evidence, because their ages are unknown by now.
-        let mut room = self.room_beside(0, false);
+        // The ages of these updates are unknown by now.
+        let with_evidence = false;
+        let mut room = self.room_beside(0, with_evidence);
         self.dissemination.rumors.clear();
         for member in self.membership.forced_leaves.next_members(SENT_ALONG) {
             let rumor = self.gossiper(out).rumor(member, 0);

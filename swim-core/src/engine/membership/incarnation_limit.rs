@@ -71,8 +71,8 @@ impl IncarnationLimit {
         self.raise(now.since(started).as_secs());
     }
 
-    /// The incarnation that a refutation must override, for a node at `own` that is accused at
-    /// `at`.
+    /// Returns the incarnation that a refutation must exceed, for a node at `own` that is accused
+    /// at `at`. That is normally `at`.
     ///
     /// Near the limit, other members may reject a refutation that overrides a forged accusation. So
     /// the first refutation overrides only `own`. Members that accepted the accusation repeat it,
@@ -94,10 +94,10 @@ impl IncarnationLimit {
         (at < self.alive).then_some(at)
     }
 
-    /// Returns by how much a refutation exceeds `overridden`, for a node at `own`.
+    /// Returns by how much a refutation exceeds `overridden`, for a node at `own`: normally by 1.
     ///
-    /// An update above `own` comes from an earlier run of this node, when the clock was ahead.
-    /// Other members do not know yet that this node has restarted, so the refutation shows it. That
+    /// An update above `own` comes from an earlier run of this node, when the clock was ahead. The
+    /// step is then [`RESTART`], from which other members see that this node has restarted. That
     /// happens once, or forged updates could make them report restarts without end.
     pub(crate) fn refutation_step(&mut self, own: Incarnation, overridden: Incarnation) -> u64 {
         let is_from_earlier_run = self.boot > 0 && overridden > own;
@@ -121,6 +121,7 @@ impl IncarnationLimit {
     /// it must be gossiped again.
     pub(crate) fn was_recently_above(&self, own: Incarnation) -> bool {
         let limit_rises = self.boot > 0 && self.alive < LAST << 32;
+        // The upper half of an incarnation counts seconds.
         limit_rises && own >= self.alive - (SKEW << 32)
     }
 
@@ -129,10 +130,11 @@ impl IncarnationLimit {
         self.alive >> EVENT_SHIFT
     }
 
-    /// The highest time to which other members can advance an event clock that shows `clock`. The
-    /// next event of this node must be accepted by members whose clocks are behind.
+    /// Returns the highest time to which received user events may advance this node's Lamport
+    /// `clock`. It is below the limit, so that other members still accept this node's next event.
     pub(crate) fn notice_clock(&self, clock: u64) -> u64 {
         match self.boot {
+            // Without a boot epoch, the limit never rises, so its upper half is given out in steps.
             0 => {
                 let always_allowed = self.notice() / 2;
                 let one_step_further = clock.saturating_add(STEP);
@@ -142,6 +144,7 @@ impl IncarnationLimit {
         }
     }
 
+    /// Computes both limits for a node that has run for `uptime` seconds.
     fn raise(&mut self, uptime: u64) {
         // Both are in seconds: the limit of boot epochs, and the room below it for refutations.
         let (latest, room) = match self.boot {

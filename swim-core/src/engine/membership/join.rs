@@ -124,6 +124,7 @@ impl<P: Profile> Engine<P> {
         self.ask_seeds(now, distinct, 1, out);
     }
 
+    /// Makes one attempt to join, and arms the timer of the next. `attempts` includes this one.
     fn ask_seeds<O: Output<P>>(
         &mut self,
         now: Time,
@@ -202,11 +203,12 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Returns true if this node may just have sent a request by datagram to `seed`.
+    /// Returns true if this node may just have sent a join request by datagram to `seed`. Only then
+    /// does it confirm the join when the seed asks.
     pub(crate) fn may_join_by_datagram(&self, now: Time, seed: P::Address) -> bool {
         let join = &self.membership.join;
         let is_recent = now < join.last_attempt + self.cx.config.probe_interval * CONFIRM_INTERVALS;
-        // A seed can send from another address than the one that was asked.
+        // During a join, any address counts: a seed can send from another one than was asked.
         let may_have_asked = join.pending.is_some() || (is_recent && join.is_asked(seed));
         may_have_asked && !join.by_stream
     }

@@ -38,9 +38,9 @@ impl<A: Copy + PartialEq> Leave<A> {
 }
 
 impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
-    /// Handles an update about this node after it has left. If the sender holds this node as live,
-    /// it has not received the leave, or received a join request after it. So it receives the leave
-    /// again, unless its record has a higher incarnation and wins anyway.
+    /// Handles an update about this node after it has left. A Left confirms the leave. With any
+    /// other state, the sender lacks the leave and gets it again, within the retransmit limit. That
+    /// is useless if the sender's record has a higher incarnation, which wins anyway.
     pub(crate) fn handle_own_update_after_leave(
         &mut self,
         now: Time,
@@ -89,7 +89,7 @@ impl<P: Profile> Engine<P> {
         if self.membership.leave.is_some() {
             return;
         }
-        // Members accept events of this node after its leave, but not without end.
+        // Waiting user events go first: members accept them only for a while after the leave.
         self.flush_backlog(now, out);
         self.end_delay(now, out);
         self.send_buffered_events(now, out);

@@ -82,7 +82,8 @@ impl ProbeOrder {
         self.order.pop();
     }
 
-    /// The next member to probe.
+    /// Returns the next member to probe: a promoted one, or else a random one of those that this
+    /// pass has not probed yet.
     pub(crate) fn next(
         &mut self,
         rng: &mut SwimRng,
@@ -109,11 +110,11 @@ impl ProbeOrder {
         Some(self.order[self.cursor - 1])
     }
 
-    /// Takes the member at `place` as the next one to probe. Returns false if the caller must use
-    /// [`next`](Self::next) instead.
+    /// Takes the member at `place`, which the caller's schedule proposes, as the next one to probe.
+    /// Returns false if the caller must use [`next`](Self::next) instead.
     ///
-    /// A schedule skips members when the view changes or a period is late, and reaches them in its
-    /// next lap. So a pass accepts as many repeats as it has members.
+    /// A schedule skips members when the view changes or a period is late. Until it comes round to
+    /// them again, it proposes members that this pass has probed. A pass accepts one such lap.
     pub(crate) fn propose(&mut self, place: u32, moved: &mut impl FnMut(MemberIdx, u32)) -> bool {
         if self.has_promoted() {
             return false;

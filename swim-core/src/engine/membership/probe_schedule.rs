@@ -115,7 +115,7 @@ impl ProbeSchedule {
         self.origin.wrapping_add(now.0)
     }
 
-    /// Returns `None` in a single-node cluster.
+    /// The place in the ring that this node probes in a round; `None` in a single-node cluster.
     fn place_of_target(&self, round: u64) -> Option<usize> {
         let shift = 1 + round.checked_rem(self.len as u64 - 1)? as usize;
         Some((self.own_place + shift) % self.len)

@@ -11,7 +11,8 @@ use crate::member::{Incarnation, MemberState};
 use crate::time::Time;
 
 impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
-    /// Merges an update about this node itself.
+    /// Merges an update about this node itself. A current accusation is refuted, unless this node
+    /// has left, or another process has replaced it under its name.
     pub(crate) fn apply_own(
         &mut self,
         now: Time,
@@ -25,10 +26,9 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         }
         let own = self.cx.table.own_incarnation();
         if rumor.incarnation < own {
-            if rumor.state == MemberState::Suspect
-                && origin.reason == Reason::Rumor
-                && self.cx.checks_verdicts()
-            {
+            let is_gossiped_suspicion =
+                rumor.state == MemberState::Suspect && origin.reason == Reason::Rumor;
+            if is_gossiped_suspicion && self.cx.checks_verdicts() {
                 self.handle_outdated_suspicion(now, origin);
             }
             return MergeOutcome::Outdated;
@@ -41,9 +41,10 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         }
         let limit = &mut self.membership.incarnation_limit;
         let Some(overridden) = limit.pick_overridden(own, rumor.incarnation) else {
+            // The accusation is too high to be overridden, and this node has answered it before.
             return MergeOutcome::Ignored;
         };
-        let refuted = overridden.saturating_add(limit.refutation_step(own, overridden));
+        let raised = overridden.saturating_add(limit.refutation_step(own, overridden));
         self.cx.stats.own_refutations += 1;
         // A leave that others report says nothing about this node's health.
         if self.cx.config.mechanisms.local_health && rumor.state != MemberState::Left {
@@ -52,15 +53,15 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         let forced_leave = force_leave::reason(rumor.removed());
         let reason = forced_leave.unwrap_or(Reason::Refutation);
         let cause = Cause { by: origin.cause(&rumor).by, reason };
-        self.refute(now, refuted, origin, cause);
+        self.refute(now, raised, origin, cause);
         MergeOutcome::Changed
     }
 
-    /// Repeats the last refutation for a member that has missed it, or makes a new one.
+    /// Handles a suspicion that this node has refuted already. Usually the sender has missed that
+    /// refutation, and gets it again.
     ///
-    /// A refutation soon ends all suspicions, and a timely ack restores local health. If neither
-    /// has happened, packets wait in this node's queue, and it would read the current suspicion too
-    /// late.
+    /// If such suspicions still arrive much later, and local health is poor, this node is behind
+    /// with its packets. It would read the current suspicion too late, so it refutes in advance.
     fn handle_outdated_suspicion(&mut self, now: Time, origin: &UpdateOrigin<P::Address>) {
         let is_late =
             now.since(self.membership.last_refutation) > self.cx.config.probe_interval * 3 / 2;

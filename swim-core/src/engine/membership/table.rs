@@ -224,6 +224,7 @@ impl<P: Profile> Table<P> {
         let old = self.records[at];
         self.records[at].incarnation = incarnation;
         if moves {
+            // That only streams reached the member was a fact about its former address.
             self.records[at].probed = old.probed.min(Probed::Yes);
         }
         if old.is_live() {
@@ -297,6 +298,7 @@ impl<P: Profile> Table<P> {
         (profile.identity(member), profile.content())
     }
 
+    /// Adds one to the number of members in `state` if `more` is true, or else subtracts one.
     fn count(&mut self, state: Option<MemberState>, more: bool) {
         let count = match state {
             Some(MemberState::Alive) => &mut self.alive,
@@ -306,6 +308,8 @@ impl<P: Profile> Table<P> {
         if more { *count += 1 } else { *count -= 1 }
     }
 
+    /// Adds a member that has become `live` to the schedule and the probe order. Otherwise removes
+    /// it from all lists of live members.
     fn move_in_probe_order(&mut self, member: MemberIdx, live: bool) {
         if let Some(schedule) = &mut self.schedule {
             let identity = self.profiles[member.0 as usize].identity(member);
