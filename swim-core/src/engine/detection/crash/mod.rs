@@ -61,7 +61,7 @@ enum Occupant {
 /// The evidence against one live member.
 #[derive(Debug, Default, Clone, Copy)]
 struct Evidence {
-    /// When the member's watch was closed.
+    /// When the member's host closed the *watch*, which is the idle connection to it.
     sign: Option<Time>,
     is_refused: bool,
     occupant: Occupant,
@@ -112,7 +112,8 @@ impl Crashes {
         !self.evidence.is_empty()
     }
 
-    /// Returns true if refusals by this member's host can mean anything.
+    /// Returns true if a refusal by this member's host suggests that the member's process is gone.
+    /// It does not while an unidentified process sends from the member's address.
     pub(super) fn can_refuse(&self, now: Time, member: MemberIdx) -> bool {
         if self.has_unnamed_sender(member) {
             return false;
@@ -122,7 +123,7 @@ impl Crashes {
         rules_out_firewall || self.has_sign(now, member)
     }
 
-    /// Returns false if the caller may be one that reports no results of streams.
+    /// Returns true once the driver has reported an accepted stream. Some drivers never do.
     pub(super) fn has_connected(&self) -> bool {
         self.has_connected
     }
@@ -148,7 +149,8 @@ impl Crashes {
         self.evidence.entry(member).or_default().occupant = Occupant::Successor;
     }
 
-    /// Returns true if no process had shown itself at the member's address before.
+    /// Records a packet without a name from the address of a member whose crash is checked. Returns
+    /// true if no process had shown itself there before.
     pub(super) fn record_unnamed_sender(&mut self, member: MemberIdx) -> bool {
         let Some(evidence) = self.evidence.get_mut(&member) else { return false };
         let is_first = evidence.occupant == Occupant::None;
@@ -158,7 +160,8 @@ impl Crashes {
         is_first
     }
 
-    /// Records a packet of a member. Returns true if it outweighs the evidence.
+    /// Records a packet of a member. Returns true if it disproves the crash. An earlier refusal has
+    /// then come from a firewall.
     fn record_packet(&mut self, member: MemberIdx) -> bool {
         if !self.can_be_disproved(member) {
             return false;
@@ -241,6 +244,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 return false;
             }
             Connection::NotOpened => {
+                // Without a stream, this node may miss that a suspect is reachable again.
                 self.detection.suspicions.set_unreached_since(member, now);
                 return false;
             }
@@ -264,7 +268,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         needs_probe && !self.detection.probes.is_open(member) && self.cx.budget.take_check()
     }
 
-    /// Takes the next step of a member's open probe after the result of a stream.
+    /// Takes the next step of a member's open probe after the result of a stream. After a close, it
+    /// connects to see whether the host refuses. After a refusal, it asks relays to connect too.
     pub(crate) fn follow_connection(
         &mut self,
         now: Time,
@@ -295,7 +300,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Counts a packet without a name for the member, because no successor has answered since.
+    /// Runs at the end of a crash check. If a packet without a name has come from the member's
+    /// address, and no other name has answered since, that packet was the member's.
     pub(super) fn credit_unnamed_packet(&mut self, member: MemberIdx) {
         if self.detection.crashes.has_unnamed_sender(member) {
             self.record_packet(member);

@@ -14,8 +14,8 @@ use crate::engine::output::{Output, Profile};
 use crate::time::Time;
 
 impl<P: Profile> Engine<P> {
-    /// Compares the name in an ack with the member for which the ping was meant. `named` is `None`
-    /// for an unknown name.
+    /// Detects a successor: an ack from the address of the pinged member has another name. `named`
+    /// is `None` for an unknown name.
     #[cold]
     pub(crate) fn check_name_in_ack<O: Output<P>>(
         &mut self,
@@ -44,7 +44,8 @@ impl<P: Profile> Engine<P> {
         started_after_sign.then_some(probe.member)
     }
 
-    /// Handles another name in a fresh answer from the address of a member.
+    /// Handles another name in a fresh answer from the address of a member. While the member's
+    /// crash is checked, that counts like a refused connection.
     pub(crate) fn handle_successor<O: Output<P>>(
         &mut self,
         now: Time,
@@ -62,7 +63,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Handles a stream that some process at the address of a member has answered.
+    /// Handles a stream that some process at the address of a member has answered. That usually
+    /// shows that the member runs. While its crash is checked, a successor may have answered.
     pub(crate) fn handle_unnamed_answer<O: Output<P>>(
         &mut self,
         now: Time,
@@ -92,8 +94,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Returns true if a watch of the member was closed: that of this node, of a member that has
-    /// reported the crash, or of one that asks this node as a relay.
+    /// Returns true if the member's host has closed an idle connection: that of this node, of a
+    /// member that has reported the crash, or of one that asks this node as a relay.
     fn is_checking_crash(&self, now: Time, member: MemberIdx) -> bool {
         self.detection.crashes.has_sign(now, member)
             || self.detection.suspicions.crashed.contains(&member)

@@ -46,9 +46,10 @@ impl<P: Profile> Engine<P> {
             self.detection.isolation;
         let Some(last_message) = self.last_message() else { return false };
         let interval = self.cx.config.probe_interval;
-        // With named timers, the caller starts a period whatever the clock says.
+        // Periods count too: a caller that keeps the timers may start them ahead of the clock.
         let silence = period_start.since(last_message).max(interval * silent_periods);
-        let is_silent = messages == self.detection.receive_clock.messages()
+        let has_nothing_in_this_period = messages == self.detection.receive_clock.messages();
+        let is_silent = has_nothing_in_this_period
             && silent_periods >= MIN_SILENT_PERIODS
             && silence > self.suspicion_timeout().max(interval * QUIET_INTERVALS);
         // An isolated node soon marks all others dead, and is still isolated then.

@@ -35,7 +35,8 @@ impl OwnOutage {
 }
 
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
-    /// Handles the return of a suspect. If many were silent with it, its silence was an own outage.
+    /// Handles the return of a suspect. If many members were silent with it, this node was the one
+    /// that was cut off. That time is recorded, so that it does not count against other suspects.
     pub(crate) fn handle_return(&mut self, now: Time, member: MemberIdx) {
         let listened = self.listening_time(now);
         let config = &self.cx.config;
@@ -45,14 +46,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let is_silent = |it: &&Suspicion| now.since(it.started) > config.probe_timeout;
         let Some(returned) = suspects.get(&member).filter(is_silent) else { return };
         let lasted = now.since(returned.started);
-
-        // After a short outage, this node has found only a part of the silent members. So the
-        // threshold grows with the time, up to the full share.
-        let full_share = self.cx.table.others() / SILENT_SHARE;
-        let search_progress = lasted.div_duration_f64(config.probe_interval * SEARCH_INTERVALS);
-        let found_share = ((full_share as f64 * search_progress).ceil() as usize).min(full_share);
-        // One more, for the member whose pause is in question.
-        let threshold = found_share + 1;
+        let threshold = self.outage_threshold(lasted);
 
         // Members that return within one probe interval belong to the same outage.
         let mut outage = self.detection.own_outage;
@@ -69,5 +63,16 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             outage.start = outage.start.min(silent_since);
             self.detection.own_outage = outage;
         }
+    }
+
+    /// Returns the number of silent members above which a silence that `lasted` so long is this
+    /// node's outage. It grows with the time, because a node needs time to find the silent members.
+    fn outage_threshold(&self, lasted: Duration) -> usize {
+        let full_share = self.cx.table.others() / SILENT_SHARE;
+        let search_time = self.cx.config.probe_interval * SEARCH_INTERVALS;
+        let search_progress = lasted.div_duration_f64(search_time);
+        let found_share = ((full_share as f64 * search_progress).ceil() as usize).min(full_share);
+        // One more, for the member whose pause is in question.
+        found_share + 1
     }
 }

@@ -42,8 +42,8 @@ const HOLD: u32 = 120;
 const LOSS_MEMORY: u8 = 30;
 
 impl PathHealth {
-    /// Notes that another answer has come before that to the first ping. A slow member keeps the
-    /// order, so a packet was lost.
+    /// Notes a lost packet: a later ping or a relay got an ack before the first ping did. A member
+    /// that is only slow would have answered in order.
     pub(in crate::engine::detection) fn record_lost_ping(&mut self) {
         self.lossy_probes = LOSS_MEMORY;
     }
@@ -92,8 +92,8 @@ impl PathHealth {
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Adds or removes this node's mark as degraded. Runs once a period.
     ///
-    /// An excluded node keeps its record. A higher incarnation would take its name from the agent
-    /// that the members list under it.
+    /// A node that the members reject changes nothing. They may list another agent under its name,
+    /// and the higher incarnation of a change would take the name from that agent.
     pub(crate) fn update_degraded_mark(&mut self, now: Time) {
         let is_listed = self.membership.leave.is_none() && !self.membership.is_excluded;
         if !is_listed || self.detection.path_health.isolated {

@@ -44,6 +44,7 @@ impl ReceiveClock {
         self.keep_running(now);
     }
 
+    /// Lets the clock run for another `max_gap`. If it has stood still, that time stays lost.
     #[inline]
     fn keep_running(&mut self, now: Time) {
         if now > self.runs_until {

@@ -75,7 +75,8 @@ impl Contacts {
         relays.any(|&(_, at)| now.since(at) < period * NEED_PERIODS)
     }
 
-    /// Returns the members that are better relays than random ones, the best first.
+    /// Returns the members that are better relays than random ones, the best first. While many
+    /// members may have failed, these include the latest senders, which are known to run.
     pub(crate) fn preferred_relays(
         &self,
         now: Time,
@@ -103,8 +104,8 @@ impl Contacts {
         is_within(self.silent_relays[0], now, interval * MASS_FAILURE_INTERVALS)
     }
 
-    /// Returns true if so many relays were silent that few random ones will not find a working
-    /// path.
+    /// Returns true if a probe should ask more relays than usual: many were silent lately, and none
+    /// is known to reach members that this node does not.
     pub(crate) fn lacks_relays(&self, now: Time, interval: Duration) -> bool {
         is_within(self.silent_relays[MANY_SILENT - 1], now, interval * MASS_FAILURE_INTERVALS)
             && self.useful_relays(now, interval).next().is_none()

@@ -8,8 +8,9 @@ use crate::member::MemberState;
 use crate::time::Time;
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
-    /// Closes a probe that got no ack, neither directly nor through a relay. Returns true if the
-    /// failure is new, and many more may follow.
+    /// Closes a probe that got no ack, and starts or advances the suspicion of its member. If
+    /// another member has reported a crash, the failure makes the member dead instead.
+    /// Returns true if many members may have failed, and the caller must search for them.
     pub(super) fn probe_failed(&mut self, now: Time, place: usize) -> bool {
         let Some(probe) = self.detection.probes.close(place, &mut self.cx.deadlines) else {
             return false;
@@ -19,11 +20,12 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.credit_unnamed_packet(member);
         probe.relays().silent().for_each(|it| self.detection.contacts.record_silent_relay(now, it));
         if probe.stream.is_refused {
-            // The report may have arrived after the refusal.
+            // The refusal confirms a gossiped crash, even one that has arrived after it.
             self.suspector().confirm_report(now, member);
         }
         if let ProbePhase::Inquiry { .. } = probe.phase {
-            if !self.suspector().apply_report(now, &probe) {
+            let has_crashed = self.suspector().apply_report(now, &probe);
+            if !has_crashed {
                 self.inquiry_failed(now, &probe);
             }
             return false;
@@ -32,10 +34,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.report_failure(&probe);
         self.update_local_health(&probe, is_new);
         let accusers = self.weigh_failure(now, &probe);
-        if self.suspector().apply_report(now, &probe) {
-            return false;
-        }
-        if !self.has_tried_needed_path(&probe) {
+        let has_crashed = self.suspector().apply_report(now, &probe);
+        if has_crashed || !self.has_tried_needed_path(&probe) {
             return false;
         }
         self.suspector().handle_probe_failure(now, &probe, &accusers);
@@ -54,8 +54,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         !needs_stream || !probe.stream.is_missing
     }
 
-    /// Returns true if only streams pass, and some member has answered during a probe. Nobody relays
-    /// for a stream, so the answer of a relay would show no more.
+    /// Returns true if only streams pass, and some member has answered during a probe. Relays fail
+    /// then, so any answer takes the place of a nack: it shows that this node is not cut off.
     pub(super) fn has_answer_by_stream(&self, probe: &Probe) -> bool {
         self.detection.stream_fallback.only_streams_pass(&self.cx.config)
             && self.detection.receive_clock.has_answer_since(probe.pings.first())
@@ -70,7 +70,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     }
 
     fn report_failure(&mut self, probe: &Probe) {
-        // The report would blame the network for the check of a crash.
+        // This probe has only checked a gossiped crash. Reporting it would blame the network.
         if self.detection.suspicions.has_confirmed_report(probe.member) {
             return;
         }
@@ -86,8 +86,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.out.probe_failed(&self.cx.table.profiles, &report);
     }
 
-    /// Returns the members that have pinged in vain. Relays owe a nack. If none came, this node is
-    /// probably cut off: it stops its clock, and accuses no one.
+    /// Returns the accusers: this node, and the relays whose pings have failed too. If not even a
+    /// relay has answered, this node is probably cut off. It then returns no accuser, and stops the
+    /// clock on which suspicions expire.
     fn weigh_failure(&mut self, now: Time, probe: &Probe) -> Accusers {
         let expects_nacks = self.cx.config.indirect_probes > 0 && self.cx.config.mechanisms.nack;
         if expects_nacks && !self.is_connected(probe) && self.cx.detects_isolation() {
@@ -111,7 +112,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         accusers
     }
 
-    /// Updates local health after a failed probe. `is_new` is true for a member's first failure.
+    /// Updates local health after a failed probe: an answer of another member improves it, and
+    /// otherwise each silent relay worsens it. `is_new` is true for a member's first failure.
     fn update_local_health(&mut self, probe: &Probe, is_new: bool) {
         let mechanisms = self.cx.config.mechanisms;
         if !mechanisms.local_health {

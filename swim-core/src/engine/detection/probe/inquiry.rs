@@ -31,7 +31,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if relays.is_empty() {
             return false;
         }
-        // A share of several packets has one ping by stream. The others are datagrams.
+        // This node may send the suspect `share` packets. If they are several, one goes by stream.
         let share = self.share_of_packets(now, member);
         let wants_stream = share > 1;
         let pings = (share - usize::from(wants_stream)).min(PINGS);
@@ -58,17 +58,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             if self.only_streams_reach(relay) {
                 // A ping-req by stream is not relayed, so this relay gets a ping. Its ack shows at
                 // least that this node is not isolated.
-                self.cx.send_by_stream(
-                    Dest::Member(relay),
-                    Message::Ping { seq: stream_seq },
-                    self.out,
-                );
+                let ping = Message::Ping { seq: stream_seq };
+                self.cx.send_by_stream(Dest::Member(relay), ping, self.out);
             }
         }
         true
     }
 
-    /// Picks Alive monitors of a suspect, and the relays that have lately reached other members.
+    /// Picks the relays of an inquiry: first those that have lately reached a member that this node
+    /// did not, and then Alive monitors of the suspect.
     fn pick_monitors(&mut self, now: Time, suspect: MemberIdx) -> Sample {
         let contacts = &self.detection.contacts;
         let interval = self.cx.config.probe_interval;
@@ -110,7 +108,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Answers an inquiry. Returns false if this node must ping the target first.
+    /// Answers an inquiry from this node's recent pings. Returns false if this node is a monitor
+    /// without such a ping, and so must ping the target first.
     pub(super) fn answer_inquiry(
         &mut self,
         now: Time,
@@ -130,7 +129,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         true
     }
 
-    /// Ends an inquiry without an ack.
+    /// Ends an inquiry without an ack. The suspect is dead only if a relay has pinged it in vain
+    /// too, or other answers show that this node is not cut off.
     pub(super) fn inquiry_failed(&mut self, now: Time, probe: &Probe) {
         let relays = probe.relays();
         let has_report = relays.tried != 0;

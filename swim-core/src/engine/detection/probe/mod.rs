@@ -1,5 +1,8 @@
 //! Probes (SWIM, sections 3.1 and 4.3; Lifeguard, section 4.1): ping a member, then ping it through
 //! relays.
+//!
+//! A `place` is an index into the open probes. An [`inquiry`] is the last probe of a suspect in a
+//! large cluster. A *sign* of a [crash](super::crash) is an idle connection that its host closed.
 
 pub(crate) mod answers;
 pub(crate) mod contacts;
@@ -59,7 +62,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         Some(SentPing { place, is_repeated: open.is_some() })
     }
 
-    /// Completes the start of a probe, after the datagram of its ping was filled.
+    /// Completes the start of a probe, after the caller has added gossip to the ping. A repeated
+    /// ping reports its timer again. A new probe of a suspect also pings by stream.
     #[inline]
     pub(crate) fn finish_ping(&mut self, ping: SentPing) {
         let Probe { member, ends, .. } = self.detection.probes[ping.place];
@@ -79,7 +83,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let direct_timeout = self.direct_timeout(member, ping_timeout);
         let ends = now + direct_timeout.max(LEAST_DELAY);
         self.out.timer_set(&self.cx.table.profiles, Timer::Probe(member), ends);
-        // Most members answer before the first timer is due, so only that one is armed.
+        // Most members answer the first ping. So if there is time for a second ping, only its timer
+        // is armed. `ping_again` then arms the end of the phase.
         let timer = match ping_timeout < direct_timeout {
             true => self.cx.arm(Timer::PingAgain(member), now, ping_timeout, self.out),
             false => self.cx.deadlines.arm(Timer::Probe(member), ends),
@@ -92,6 +97,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Some(place) = self.detection.probes.of(member) else { return };
         let probe = &mut self.detection.probes[place];
         if !probe.can_ping_again() {
+            // All pings are sent. An inquiry that has all its answers need not wait for its timer.
             if probe.is_complete_inquiry() {
                 let _ = self.probe_failed(now, place);
             }
@@ -101,8 +107,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.cx.transmit(Dest::Member(member), Message::Ping { seq }, self.out);
         if let ProbePhase::Direct = probe.phase {
             self.cx.deadlines.cancel(probe.timer);
-            // The phase may be over already. A deadline in the past would keep other timers from
-            // firing in the same call.
+            // The second ping is out, so the next timer ends the phase. That end may have passed,
+            // but a deadline in the past would keep other timers from firing in the same call.
             let ends = probe.ends.max(now + LEAST_DELAY);
             probe.timer = self.cx.deadlines.arm(Timer::Probe(member), ends);
             return;
@@ -146,13 +152,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let place = match self.detection.probes.of(member) {
             Some(place) => place,
             None => {
-                // A caller with named timers may report the timeout of a probe that it sent itself.
-                let unprobed = self
-                    .cx
-                    .table
-                    .get(member)
-                    .is_some_and(|record| record.is_live() && record.probed == Probed::No);
-                if !unprobed || member == self.cx.table.me || self.membership.leave.is_some() {
+                // A caller that keeps the timers may report the timeout of a ping that it has sent
+                // itself. If this node has never probed that member, the probe is opened now.
+                let record = self.cx.table.get(member);
+                let is_unprobed = record.is_some_and(|it| it.is_live() && it.probed == Probed::No);
+                if !is_unprobed || member == self.cx.table.me || self.membership.leave.is_some() {
                     return false;
                 }
                 // Armed without `Output::timer_set`, because it is due now.
@@ -181,8 +185,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.contacts.useful_relays(now, interval).next().is_some()
     }
 
-    /// Asks relays to ping a member that did not answer, and pings it by stream. A refused
-    /// connection starts this phase at once, or again, and the relays then connect too.
+    /// Starts the indirect phase: asks relays to ping a member that did not answer, and pings it by
+    /// stream. If its host has refused a connection after the sign of a crash, the relays are asked
+    /// to connect too. Without relays and streams, the probe fails at once.
     pub(super) fn probe_indirectly(&mut self, now: Time, place: usize, room: Room) {
         let probe = &mut self.detection.probes[place];
         let (member, seq, stream_seq) = (probe.member, probe.seq, probe.stream_seq());
@@ -230,15 +235,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             && (may_be_last || needs_streams || self.detection.path_health.has_lost_pings())
     }
 
-    /// Picks Alive members as relays. Up to half of them, rounded up, come from the recent
-    /// contacts, and the others are random. Degraded ones are the last random choice.
+    /// Picks Alive members as relays. Up to half of them, rounded up, are members whose paths have
+    /// lately worked, and the others are random. Degraded ones are the last random choice.
     fn pick_relays(&mut self, now: Time, target: MemberIdx, shows_crash: bool) -> Sample {
         let checks_verdicts = self.cx.checks_verdicts();
         let Context { table, rng, config, .. } = self.cx;
         let wanted = config.indirect_probes;
         let live = table.ring.members();
         let is_alive = |relay| {
-            // A successor would connect to itself, which confirms nothing.
+            // A new process at a crashed target's address would connect to itself, to no avail.
             let is_successor = || shows_crash && table.address(relay) == table.address(target);
             relay != target && table.state(relay) == Some(MemberState::Alive) && !is_successor()
         };
@@ -251,7 +256,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 relays.push(relay);
             }
         }
-        // While many relays are silent, more are asked. So they are if the target seems to have
+        // More relays are asked while many are silent. The same holds if the target seems to have
         // crashed, because no later probe corrects that verdict.
         let lacks_relays =
             checks_verdicts && self.detection.contacts.lacks_relays(now, config.probe_interval);
@@ -282,28 +287,28 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.cx.transmit(back, Message::Ack { seq, member: Some(me), coordinate }, self.out);
         let Some(member) = source.member.filter(|&member| self.cx.table.get(member).is_some())
         else {
-            if self.membership.reconnect.is_lost(source.address) && self.cx.take_correction() {
+            let may_be_reaped = self.membership.reconnect.is_lost(source.address);
+            if may_be_reaped && self.cx.take_correction() {
                 self.cx.send_view_hash(back, self.out);
             }
             return None;
         };
         self.detection.contacts.record_sender(member);
-        // Address changes are checked first, because they are few, and reading an address costs a
-        // cache miss.
-        let moved_away =
+        // The short list of moves is checked first, because reading an address costs a cache miss.
+        let is_former_address =
             self.membership.name_conflicts.moved_away(member, source.address).is_some()
                 && source.address != self.cx.table.address(member);
         let is_alive = self.cx.table.state(member) == Some(MemberState::Alive);
-        let accused =
+        let must_refute =
             !is_alive && (!self.cx.table.is_live(member) || self.suspector().is_accuser_of(member));
-        if (moved_away || accused) && self.membership.leave.is_none() {
+        if (is_former_address || must_refute) && self.membership.leave.is_none() {
             self.gossiper().send_correction(member, back);
             return None;
         }
         Some(member)
     }
 
-    /// Handles an ack. It counts only if it belongs to an open probe and names the probed member.
+    /// Handles an ack. It closes the open probe that it belongs to, if it names the probed member.
     pub(crate) fn handle_ack(
         &mut self,
         now: Time,
@@ -332,44 +337,54 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return;
         };
         if self.detection.probes[place].member != member {
+            // A probe also pings the relays that only streams reach, and this may be one of them.
             self.handle_relay_by_stream(source, place, seq, member);
             return;
         }
         let Some(probe) = self.detection.probes.close(place, &mut self.cx.deadlines) else {
             return;
         };
-        let by_stream = seq == probe.stream_seq();
-        self.record_answer(now, source, &probe, by_stream);
-        self.note_answer(source, &probe, seq);
-        self.detection.crashes.record_answer(&probe);
-        if self.detection.local_health.score() > 0 {
-            self.recover_health(now, &probe);
-        }
-        let directly = !matches!(probe.phase, ProbePhase::Indirect { .. }) && !by_stream;
-        self.detection.path_health.record_answer(now, directly);
-        let answers_later_ping = seq != probe.seq;
-        let is_relayed = !directly && !self.cx.table.lives_at(member, source.address);
-        if answers_later_ping || is_relayed {
-            self.detection.path_health.record_lost_ping();
-        }
+        self.learn_from_ack(now, source, &probe, seq);
         if let Some(sent) = probe.pings.start_of_round_trip(seq - probe.seq) {
             self.measure(now, source, member, sent, coordinate);
         }
         self.suspector().confirm_alive(now, member);
     }
 
-    /// Counts an answered probe for this node. If a healthy node would have had the answer in time,
-    /// the next period comes at the healthy pace. The worst score would otherwise last for 44 s.
+    /// Records what the ack that has closed a probe shows: which path reaches the member, that it
+    /// has not crashed, and how healthy this node and its network are.
+    #[inline]
+    fn learn_from_ack(&mut self, now: Time, source: &Source<P::Address>, probe: &Probe, seq: u64) {
+        let by_stream = seq == probe.stream_seq();
+        self.record_answer(now, source, probe, by_stream);
+        self.note_answer(source, probe, seq);
+        self.detection.crashes.record_answer(probe);
+        if self.detection.local_health.score() > 0 {
+            self.recover_health(now, probe);
+        }
+        let directly = !matches!(probe.phase, ProbePhase::Indirect { .. }) && !by_stream;
+        self.detection.path_health.record_answer(now, directly);
+        let answers_later_ping = seq != probe.seq;
+        let is_relayed = !directly && !self.cx.table.lives_at(probe.member, source.address);
+        if answers_later_ping || is_relayed {
+            self.detection.path_health.record_lost_ping();
+        }
+    }
+
+    /// Improves local health after an answered probe. Poor health makes probes rare, so a recovery
+    /// from the worst score would take 44 s. After an ack that a healthy node would have had in
+    /// time, the next period therefore starts after the normal interval.
     fn recover_health(&mut self, now: Time, probe: &Probe) {
         self.detection.local_health.improve();
         let config = &self.cx.config;
         let started = probe.pings.first();
         let learned = self.cx.table.rtt(probe.member).timeout(config.probe_timeout);
         let is_timely = now.since(started) <= learned.unwrap_or(config.probe_timeout);
-        let next = started + self.detection.auto_tune.scaled(config.probe_interval);
-        let is_slower = self.cx.deadlines.deadline(Timer::Period).is_some_and(|at| at > next);
-        if is_timely && is_slower && config.mechanisms.absolve {
-            self.cx.arm(Timer::Period, now, next.since(now), self.out);
+        let normal_start = started + self.detection.auto_tune.scaled(config.probe_interval);
+        let armed_start = self.cx.deadlines.deadline(Timer::Period);
+        let is_period_delayed = armed_start.is_some_and(|at| at > normal_start);
+        if is_timely && is_period_delayed && config.mechanisms.absolve {
+            self.cx.arm(Timer::Period, now, normal_start.since(now), self.out);
         }
     }
 
@@ -391,6 +406,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let round_trip = now.since(sent);
         // A delayed packet must not move the coordinates.
         let usual = rtt.usual().map_or(round_trip, |usual| round_trip.min(usual));
+        // An ack that may have waited for a pause of the member must not lengthen the timeouts.
         let measures_link = self.detection.probes.late_acks.record(now, member, sent, *rtt);
         if measures_link {
             rtt.sample(round_trip);
@@ -411,6 +427,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         relay: Option<MemberIdx>,
     ) {
         let Some(relay) = relay else { return };
+        // Beside the number of the probe, `seq` can mark an inquiry or a refused connection.
         let inquired = Seq::inquired(seq);
         let nack = Seq::read(inquired.unwrap_or(seq));
         let (Seq::Probe(seq) | Seq::TryStream(seq) | Seq::Refused(seq)) = nack else { return };

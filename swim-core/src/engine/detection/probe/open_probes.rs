@@ -76,6 +76,7 @@ impl Probes {
     #[inline]
     pub(crate) fn open(&mut self, probe: Probe) -> usize {
         debug_assert!(!self.is_open(probe.member), "a member has one open probe");
+        // `members` omits the newest probe, so the one that was the newest until now is added.
         if let Some(&Probe { member, seq, .. }) = self.open.back() {
             self.members.insert_unique(hash(member), (member, seq), |(listed, _)| hash(*listed));
         }

@@ -153,8 +153,8 @@ impl Probe {
         }
     }
 
-    /// Returns true for an inquiry whose relays have all reported a failure, and that has no
-    /// stream.
+    /// Returns true for an inquiry that awaits no further answer: all relays have reported a failed
+    /// ping, and no ping went by stream.
     pub(super) fn is_complete_inquiry(&self) -> bool {
         let ProbePhase::Inquiry { relays, .. } = &self.phase else { return false };
         let all_have_tried = relays.among(!relays.tried).next().is_none();

@@ -65,7 +65,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Time that this node waits for the relays of a probe.
+    /// Time that this node waits for the relays of a probe: until their nacks are due. Without
+    /// `early_suspicion`, it waits for the rest of the period, as in the paper.
     pub(crate) fn indirect_wait(&mut self, member: MemberIdx) -> Duration {
         let health = self.detection.local_health.score();
         if self.cx.config.mechanisms.early_suspicion {
@@ -76,8 +77,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         period.saturating_sub(self.ping_timeout(member)).max(self.indirect_timeout())
     }
 
-    /// The delays of the pings that this node sends while relays ping the member too: until the
-    /// first one, and between them. `wait` is the time in which the relays may answer.
+    /// This node goes on pinging a member during the `wait` for its relays. Returns the delay until
+    /// the first of these pings, and the delay between them.
     pub(crate) fn delays_beside_relays(
         &mut self,
         member: MemberIdx,
@@ -99,7 +100,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     }
 
     /// Extra time for nacks to arrive, because relays send them shortly before their own timeout.
-    /// It is zero for callers with named timers.
+    /// It is zero if the caller keeps the timers.
     fn nack_travel_time(&self) -> Duration {
         let cap = self.cx.config.probe_timeout;
         match self.cx.config.timers {

@@ -115,17 +115,14 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return;
         };
         if target == me {
-            self.cx.transmit(
-                back,
-                Message::Ack { seq, member: Some(me), coordinate: None },
-                self.out,
-            );
+            let ack = Message::Ack { seq, member: Some(me), coordinate: None };
+            self.cx.transmit(back, ack, self.out);
             return;
         }
         // The asker may have missed a refutation of the target.
-        let is_suspect =
+        let is_gossiped_suspect =
             self.detection.suspicions.get(target).is_some_and(|it| it.silence().is_some());
-        if inquiry.is_some() || (is_suspect && self.cx.checks_verdicts()) {
+        if inquiry.is_some() || (is_gossiped_suspect && self.cx.checks_verdicts()) {
             self.send_target_record(source, target);
         }
         let has_left = self.cx.table.state(target) == Some(MemberState::Left);
@@ -141,24 +138,36 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return;
         }
         if has_left {
-            // The asker missed the leave, and would report a failure.
-            if self.membership.forced_leaves.of(target) == Removal::No {
-                self.gossiper().send_correction(target, back);
-            } else if let Some(asker) = source.member
-                && self.cx.table.lives_at(asker, source.address)
-                && self.cx.take_correction()
-            {
-                // `send_correction` would remove the mark of the forced leave.
-                self.gossiper().send_record(target, back);
-            }
+            self.send_missed_leave(target, source);
         }
         self.gossiper().send_missed_crash(target, source);
+        let needs_early_nack = self.ping_for(now, source.address, seq, target);
+        if needs_early_nack {
+            self.send_nack(unmarked_seq, back);
+        }
+    }
 
-        // This node pings the target under a number of its own, and by stream too if asked.
+    /// Sends the leave of `target` to a member that still probes it, and would report a failure.
+    fn send_missed_leave(&mut self, target: MemberIdx, source: &Source<P::Address>) {
+        let back = Dest::Address(source.address);
+        if self.membership.forced_leaves.of(target) == Removal::No {
+            self.gossiper().send_correction(target, back);
+        } else if let Some(asker) = source.member
+            && self.cx.table.lives_at(asker, source.address)
+            && self.cx.take_correction()
+        {
+            // `send_correction` would remove the mark of the forced leave.
+            self.gossiper().send_record(target, back);
+        }
+    }
+
+    /// Pings `target` under a number of this node, and by stream too if the request `seq` asks for
+    /// that. Returns true if the caller must send the nack at once.
+    fn ping_for(&mut self, now: Time, asker: P::Address, seq: u64, target: MemberIdx) -> bool {
         let own_seq = self.detection.probes.next_seq();
         let tries_stream = is_for_stream(seq)
             && self.cx.config.mechanisms.stream_ping
-            && !has_left
+            && self.cx.table.state(target) != Some(MemberState::Left)
             && self.cx.budget.take_relay_stream();
         // If only streams reach the target, a ping by datagram alone will probably fail. The nack
         // is then sent early, so that it does not count as a confirmation.
@@ -170,7 +179,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             seq: own_seq,
             target,
             asker_seq: seq,
-            asker: source.address,
+            asker,
             sent: now,
             nacked: nack_now,
             refused: false,
@@ -185,9 +194,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if tries_stream {
             self.cx.send_by_stream(Dest::Member(target), Message::Ping { seq: own_seq }, self.out);
         }
-        if nack_now {
-            self.send_nack(unmarked_seq, back);
-        }
+        nack_now
     }
 
     fn send_nack(&mut self, seq: u64, to: Dest<P::Address>) {
@@ -213,7 +220,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let relay = self.detection.relays.close(place, &mut self.cx.deadlines);
         self.detection.contacts.record_sender(member);
         self.detection.contacts.record_relayed_ack(now);
-        // An ack by stream has waited for a handshake.
+        // An ack by stream has waited for a handshake, so it gives no round trip.
         if !is_for_stream(relay.asker_seq) {
             self.measure(now, source, member, relay.sent, coordinate);
         }
@@ -223,8 +230,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.cx.transmit(Dest::Address(relay.asker), ack, self.out);
     }
 
-    /// Pings a target again for the members that check its crash, and delays the answers to them.
-    /// They take this node for a silent relay meanwhile, which delays their verdicts.
+    /// Restarts the pings that this node sends for members that check the crash of `target`. The
+    /// nacks are postponed, so those members count a silent relay, and delay their verdicts.
     pub(in crate::engine::detection) fn repeat_stream_requests(
         &mut self,
         now: Time,
@@ -245,8 +252,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Sends an ack to each member that would get a refusal, because the target has sent a packet
-    /// since. Its firewall may reject the pings themselves.
+    /// The host of `target` has refused a connection, but the target has sent a packet since. So it
+    /// runs, and its firewall may reject pings. Each asker gets an ack in place of that refusal.
     pub(in crate::engine::detection) fn answer_refused_requests(&mut self, target: MemberIdx) {
         let is_refused = |relay: &Relay<_>| relay.target == target && relay.refused;
         while let Some(place) = self.detection.relays.open.iter().position(is_refused) {
@@ -260,6 +267,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// the ping is closed, because the requesting member has stopped waiting.
     pub(crate) fn relay_timed_out(&mut self, now: Time, seq: u64) {
         if let Some(target) = self.detection.relays.target_of_stream_request(seq) {
+            // A packet from the target's address may still disprove its crash, and close this ping.
             self.credit_unnamed_packet(target);
         }
         let Some(place) = self.detection.relays.by_seq(seq) else { return };
@@ -280,8 +288,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         };
         let Relay { asker, target, refused, .. } = *relay;
         self.send_nack(asker_seq, Dest::Address(asker));
-        // In a small cluster, the tolerated pause counts from this unanswered ping. The target may
-        // answer only streams, so it gets a ping by stream too.
+        // In a small cluster, the time until the target is dead counts from this unanswered ping.
+        // The target may answer only streams, so it gets a ping by stream too.
         let may_start_pause = self.cx.counts_from_first_ping()
             && self.cx.table.state(target) == Some(MemberState::Alive);
         if may_start_pause && !refused && self.cx.tries_streams() && self.take_monitor_stream(now) {

@@ -71,7 +71,8 @@ pub(crate) struct LateAcks {
 }
 
 impl LateAcks {
-    /// Records the ack of a ping that was `sent` then. Returns true if it measures the link.
+    /// Records the ack of a ping that was `sent` then. Returns true if its round trip is that of
+    /// the link, and false if a pause of the member may have delayed it.
     #[inline]
     pub(crate) fn record(&mut self, now: Time, member: MemberIdx, sent: Time, rtt: Rtt) -> bool {
         if rtt.is_late(now.since(sent)) {

@@ -142,6 +142,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             let mut asked = probe.relays().members().iter().copied();
             relay = asked.find(|&it| self.cx.table.lives_at(it, source.address));
         }
+        // An ack from an address that is no relay's counts as the member's own.
         match relay {
             Some(relay) => self.detection.contacts.record_useful_relay(now, relay),
             None => {
@@ -213,11 +214,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return;
         }
         // A member that only streams reach gets the first and the third repetition.
-        let by_stream_only = repetition != 2 && self.only_streams_reach(member);
+        let is_only_path = matches!(repetition, 1 | 3) && self.only_streams_reach(member);
         // Earlier probes of a suspect need no repetitions, because further probes follow.
         let may_be_last = self.detection.suspicions.is_expired(member);
-        let needs_stream = by_stream_only || (may_be_last && self.needs_both_paths(member));
-        if needs_stream {
+        if is_only_path || (may_be_last && self.needs_both_paths(member)) {
             self.cx.send_by_stream(Dest::Member(member), Message::Ping { seq }, self.out);
         }
         for &relay in relays.members() {
@@ -256,10 +256,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Answers in a comparison of views, by stream if the comparison began by stream.
+    /// Sends the `Delta` of a comparison of views, by stream if the comparison began by stream.
     ///
-    /// Otherwise the first records of a long answer get a datagram of their own. Gossip does not
-    /// carry a burst of joins, so a member that no stream reaches would never learn of it.
+    /// Otherwise a `Delta` that exceeds a datagram is split, because only streams carry it whole.
+    /// A member that no stream reaches then still gets the first part. Gossip would not help it,
+    /// because gossip does not carry a burst of joins.
     pub(crate) fn answer_comparison(
         &mut self,
         source: &Source<P::Address>,

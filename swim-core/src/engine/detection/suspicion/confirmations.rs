@@ -29,8 +29,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         formulas::suspicion_timeout(cx.suspicion_max(), cx.suspicion_min(), confirmed, possible)
     }
 
-    /// Adds accusers to a suspicion. New accusers are gossiped and shorten the suspicion timeout.
-    /// Returns true if there was a new one.
+    /// Adds accusers to a suspicion. New accusers are gossiped and shorten the suspicion timeout. A
+    /// suspicion that only this node had is gossiped from now on. Returns true for a new accuser.
     pub(crate) fn confirm(&mut self, now: Time, member: MemberIdx, accusers: &Accusers) -> bool {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
         // Without confirmations, the first accuser is enough to report a cause.
@@ -43,7 +43,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             self.gossip_suspicion(now, member, Role::Follower, None);
         } else if confirmed {
             self.rearm_expiry(now, member);
-            // A confirmed death is gossiped in place of the suspicion, and names no accusers.
+            // If this node gossips the member's crash, it no longer gossips the suspicion.
             if !self.detection.suspicions.has_confirmed_report(member) {
                 self.gossiper().gossip_accusers(now, member);
             }
@@ -51,7 +51,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         confirmed
     }
 
-    /// Confirms a suspicion after this node's own probe has failed too.
+    /// Confirms a gossiped suspicion after this node's own probe has failed too. If that adds an
+    /// accuser, this node acts like the one that found the failure, and informs the suspect.
     pub(super) fn confirm_by_probe(&mut self, now: Time, member: MemberIdx, accusers: &Accusers) {
         if self.confirm(now, member, accusers)
             && let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member)
@@ -73,8 +74,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Handles the accusers that `sender` names for a suspicion. A presumed accuser that does not
-    /// name itself is removed again.
+    /// Handles the list of accusers that follows a gossiped suspicion. Its `sender` may have been
+    /// presumed to be an accuser meanwhile. If it is not in its own list, it is removed again.
     pub(crate) fn handle_accusers(
         &mut self,
         now: Time,

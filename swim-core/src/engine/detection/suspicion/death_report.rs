@@ -1,8 +1,9 @@
 //! Gossiped deaths. The verdict of another member on a silent one is only a reason to probe it.
 //!
 //! That verdict may come from a side that was cut off. So the member keeps its state, and the
-//! report is not gossiped on. A crash is different, because only the watcher has seen its sign. It
-//! counts after one failed probe, and a refused connection lets this node gossip it even before.
+//! report is not gossiped on. A crash is different: the reporter has seen the member's host close a
+//! connection, which other members cannot see. So a crash counts after one failed probe, and a
+//! refused connection lets this node gossip it even before.
 
 use std::time::Duration;
 
@@ -40,7 +41,8 @@ impl DeathReport {
 }
 
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
-    /// Handles the gossiped death of a live member. A suspect is being checked already.
+    /// Handles the gossiped death of a live member. An Alive member gets a probe. A suspect is
+    /// being checked already, so this node only notes that another member has declared it dead.
     pub(crate) fn handle_reported_death(
         &mut self,
         now: Time,
@@ -58,7 +60,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Handles the mark that makes a gossiped death a crash.
+    /// Handles gossip that a member has crashed. A live member gets one probe to check that. A dead
+    /// one is only noted as crashed, so that this node passes its death on as a crash too.
     pub(crate) fn handle_reported_crash(
         &mut self,
         now: Time,
@@ -67,16 +70,17 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         by: Option<MemberIdx>,
     ) {
         let crashed = &mut self.detection.suspicions.crashed;
-        let is_other = member != self.cx.table.me && self.cx.table.is_live(member);
+        let is_live_peer = member != self.cx.table.me && self.cx.table.is_live(member);
         if self.cx.table.state(member) == Some(MemberState::Dead) {
             crashed.insert(member);
-        } else if is_other && self.cx.checks_verdicts() && !crashed.contains(&member) {
+        } else if is_live_peer && self.cx.checks_verdicts() && !crashed.contains(&member) {
             crashed.insert(member);
             self.detection.crashes.record_refusal(member);
             self.schedule_check(now, member, incarnation, by);
         }
     }
 
+    /// Arms the probe of a member that is reported dead. It is delayed if the budget is used up.
     fn schedule_check(
         &mut self,
         now: Time,
@@ -102,9 +106,9 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };
         let Some(timer) = report.timer.take_if(|timer| timer.at <= now) else { return false };
         self.cx.deadlines.cancel(timer);
-        // The check of a crash replaces an open probe, which may wait for relays that the reporter
-        // has asked already. An old suspect keeps its probe. Otherwise repeated reports would keep
-        // each probe from ending.
+        // An open probe may wait for relays that the reporter of a crash has asked already, so a
+        // new probe replaces it. But repeated reports must not keep every probe from ending, so an
+        // old suspect keeps its probe.
         let suspicion = self.detection.suspicions.get(member);
         let is_old =
             suspicion.is_some_and(|it| now.since(it.started) > self.cx.config.probe_interval);
@@ -147,13 +151,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
         // Users see a suspicion before each death, so a member that is still Alive gets one.
         let cause = |reason| Cause { by: report.reporter, reason };
-        self.start_suspicion(
-            now,
-            member,
-            probe.seq,
-            Confirmations::default(),
-            cause(Reason::Rumor),
-        );
+        let no_accusers = Confirmations::default();
+        self.start_suspicion(now, member, probe.seq, no_accusers, cause(Reason::Rumor));
         self.mark_gone(now, member, MemberState::Dead, record.incarnation, cause(Reason::Crashed));
         if !report.is_confirmed {
             self.gossiper().enqueue(now, member, None, false);
@@ -177,15 +176,15 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Sends its death to a member that returns. It may have refuted only the suspicion, and a
-    /// leader must learn that it was replaced. All members do this while they still gossip the
-    /// death, because few may have it. Later, some do.
+    /// Informs a member that returns that it was dead here. It may have refuted only the suspicion,
+    /// and a leader must learn that it was replaced.
     pub(crate) fn report_former_death(&mut self, member: MemberIdx) {
         if !self.cx.checks_verdicts() {
             return;
         }
-        let is_chosen = self.gossiper().queued_update(member).is_some()
-            || self.cx.rng.below(self.cx.table.n()) < FORMER_DEATH_REPORTS;
+        // While the death is gossiped, few members may have it, so all report. Later, a few do.
+        let is_gossiped = self.gossiper().queued_update(member).is_some();
+        let is_chosen = is_gossiped || self.cx.rng.below(self.cx.table.n()) < FORMER_DEATH_REPORTS;
         if is_chosen && self.cx.take_correction() {
             self.gossiper().send_record(member, Dest::Member(member));
         }

@@ -120,7 +120,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member) else { return };
         let share = self.share_of_packets(now, member);
         let left = self.suspector().time_left(now, member, silence);
-        // If the pause ends within this interval, this node saves its share for the inquiry.
+        // If the pause ends within this interval, this node saves its packets for the last probe.
         let is_inquiry_next = share < WHOLE_PROBE && left < self.cx.config.probe_interval * 9 / 10;
         if share == 0 || is_inquiry_next || self.membership.leave.is_some() {
             return;
@@ -133,21 +133,24 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.ping_suspect(now, member, seq, self.wants_stream(now, member, share));
     }
 
-    /// Returns true if a monitor's ping is to go by stream too. One stream at a time is enough: TCP
-    /// repeats its opening, or it waits in the queue of a slow member. A refusal ends it early.
+    /// Returns true if a monitor that may send `share` packets is to ping by stream too. One open
+    /// stream is enough: TCP repeats its opening, or it waits in the queue of a slow member.
     fn wants_stream(&self, now: Time, member: MemberIdx, share: usize) -> bool {
         let last = self.detection.suspicions.get(member).and_then(|it| it.last_stream);
         let lifetime = self.cx.config.probe_interval * STREAM as u32;
         let has_recent_stream = last.is_some_and(|opened| now.since(opened) < lifetime);
         if has_recent_stream {
-            // A caller that reports no results of streams would not report a refusal either.
+            // A refusal ends a stream early. A driver that reports no results would hide that.
             let may_have_ended =
                 self.is_refusing(member) || !self.detection.crashes.has_connected();
-            return share > STREAM && may_have_ended;
+            let affords_stream_per_ping = share > STREAM;
+            return affords_stream_per_ping && may_have_ended;
         }
         share > 1
     }
 
+    /// Returns true if the host has refused the last stream. Older refusals do not count, because
+    /// the host may have fallen silent since.
     fn is_refusing(&self, suspect: MemberIdx) -> bool {
         self.detection.suspicions.get(suspect).is_some_and(|it| it.is_refusing)
     }
@@ -193,15 +196,14 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Returns true if a stream to a suspect counts towards [`MAX_STREAMS`].
     ///
-    /// The last ping never counts, because the verdict rests on it. Two more kinds are exempt: a
-    /// member without datagrams gets no other ping, and a refused stream does not stay open. A
-    /// refusal exempts only the next stream, because the host may fall silent. If this node's share
-    /// is one packet, both kinds count, or they would take the streams that the last pings need.
+    /// The last ping never counts, because the verdict rests on it.
     fn is_stream_limited(&self, now: Time, member: MemberIdx) -> bool {
         if self.detection.suspicions.is_expired(member) {
             return false;
         }
+        // A refused stream does not stay open. A member without datagrams gets no other ping.
         let is_exempt = self.is_refusing(member) || self.only_streams_reach(member);
+        // With a share of one packet, exempt streams would take those that the last pings need.
         !is_exempt || self.share_of_packets(now, member) <= 1
     }
 

@@ -1,7 +1,8 @@
 //! The effect of a failed probe on a suspicion, and the probes that follow before it expires.
 //!
 //! A node gossips its own suspicion only after a second probe has failed. A gossiped suspicion
-//! costs a message to every member, and so does its refutation.
+//! costs a message to every member, and so does its refutation. The *finder* of a failure is a node
+//! whose own probe has failed. A *follower* has only received the suspicion.
 
 use std::time::Duration;
 
@@ -32,16 +33,19 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let cause = Cause { by: Some(self.cx.table.me), reason: Reason::ProbeFailed };
         self.start_suspicion(now, member, probe.seq, Confirmations::default(), cause);
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
-        if self.detection.crashes.count_failure(now, probe) {
+        let confirms_crash = self.detection.crashes.count_failure(now, probe);
+        if confirms_crash {
             self.detection.suspicions.crashed.insert(member);
             return self.declare_dead(now, member, Reason::Crashed);
         }
+        let may_be_cut_off = accusers.is_empty();
         match suspicion.phase {
-            Phase::Inconclusive | Phase::Local if accusers.is_empty() => {
+            Phase::Inconclusive | Phase::Local if may_be_cut_off => {
                 self.cx.stats.deaf += 1;
                 suspicion.phase = Phase::Inconclusive;
                 self.reprobe_after(now, member, self.detection.probe_interval(&self.cx.config));
             }
+            // The first failure that counts. A second probe follows before any gossip.
             Phase::Inconclusive if self.cx.probes_twice() => {
                 suspicion.confirmations.add(accusers);
                 suspicion.phase = Phase::Local;
@@ -53,7 +57,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
                 self.gossip_suspicion(now, member, Role::Finder, Some(0));
                 self.inform_suspect(member);
             }
-            Phase::Waiting(_) | Phase::Expired(..) if accusers.is_empty() => {}
+            Phase::Waiting(_) | Phase::Expired(..) if may_be_cut_off => {}
             Phase::Waiting(_) => self.confirm_by_probe(now, member, accusers),
             Phase::Expired(..) => self.decide(now, member),
         }
@@ -84,9 +88,10 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
 
     /// Arms this node's first ping of a gossiped suspect.
     ///
-    /// With named timers, a few followers probe it at once. The others do so later, if
-    /// confirmations are still missing, like feedback timers in multicast (Nonnenmacher and
-    /// Biersack 1999).
+    /// Normally a follower pings at once, and the finder, which has just probed, after an interval.
+    /// If the caller keeps the timers, only a few followers probe at once. The others do so later,
+    /// if confirmations are missing, like feedback timers in multicast (Nonnenmacher and Biersack
+    /// 1999).
     pub(super) fn arm_first_reprobe(&mut self, now: Time, member: MemberIdx, role: Role) {
         let delay = match role {
             Role::Follower if self.cx.checks_verdicts() => Duration::ZERO,
@@ -102,12 +107,13 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
 }
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
-    /// Handles the timer of a re-probe. Returns true if the caller must probe the member.
+    /// Handles the timer of a re-probe. Returns true if the caller must start a whole probe, as for
+    /// a local suspicion or a possible crash. A gossiped suspect normally gets only a ping.
     #[must_use]
     pub(crate) fn reprobe_timed_out(&mut self, now: Time, member: MemberIdx) -> bool {
         let is_named = self.cx.config.timers == Timers::Named;
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
-        // The check of a gossiped death has a timer of the same name.
+        // `Timer::Verify` also fires for the check of a gossiped death, so this one may not be due.
         let Some(timer) = suspicion.reprobe.take_if(|it| is_named || it.at <= now) else {
             return false;
         };
@@ -125,7 +131,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if self.cx.checks_verdicts() {
             self.monitor(now, member);
         }
-        // With named timers, there are no monitors. Followers probe to confirm the suspicion.
+        // If the caller keeps the timers, nobody monitors a suspect. Followers probe to confirm.
         is_named && lacks_confirmations
     }
 
