@@ -8,6 +8,7 @@ mod extensions;
 mod guard;
 mod joiner;
 mod links;
+mod log;
 mod network;
 mod outside;
 mod referrals;

@@ -122,7 +122,7 @@ impl Cluster {
     }
 
     /// Passes on one output of each node. Returns false if nothing has happened.
-    fn pass_on_outputs(&mut self) -> bool {
+    pub(crate) fn pass_on_outputs(&mut self) -> bool {
         let mut is_busy = false;
         for number in 0..self.nodes.len() {
             is_busy |= self.take_output(number);
