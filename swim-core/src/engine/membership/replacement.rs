@@ -6,7 +6,7 @@
 //!
 //! Members give a name away only while its owner does not answer. So a node takes such a record for
 //! its replacement only after it was out of touch, and until members probe it again. Once it has
-//! given way, it does so until the replacement ends.
+//! given way, it does so for as long as the replacement's record keeps arriving.
 
 use super::Membership;
 use super::incarnation::{RESTART, boot_epoch};
@@ -19,6 +19,9 @@ use crate::time::Time;
 /// Number of periods with a probe that show that this node still has its name. The first probes may
 /// have waited in a socket, or come from members that were cut off with this node.
 const PROBED_PERIODS: u8 = 10;
+/// Number of periods after which a record that has not arrived again was forged. A replaced process
+/// gets its replacement's record in each comparison of views.
+const YIELD_PERIODS: u32 = 300;
 
 /// Whether the members may have given this node's name away.
 #[derive(Debug, Clone, Default)]
@@ -29,8 +32,8 @@ pub(crate) struct OwnName {
     missing_periods: u8,
     /// The number of live members when this node was last in touch with them.
     former_size: usize,
-    /// This node's boot epoch when it last gave way. Taking the name back raises that epoch.
-    yielded_epoch: Option<u64>,
+    /// When this node last gave way, and its boot epoch then. Taking the name back raises that.
+    yielded: Option<(Time, u64)>,
 }
 
 impl<P: Profile> Engine<P> {
@@ -63,7 +66,8 @@ impl<P: Profile> Engine<P> {
 }
 
 impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
-    /// Returns true if an update about this node describes its live replacement, and reports that.
+    /// Handles an update about this node's own name. Returns true if it describes a later process
+    /// at another address that may have replaced this one. The caller then does not refute it.
     pub(super) fn yield_to_replacement(
         &mut self,
         now: Time,
@@ -74,21 +78,25 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         let own = self.cx.table.own_incarnation();
         let Rumor { state, incarnation, .. } = update.rumor;
         let address = update.profile.as_ref().map(|it| it.address(me));
-        // A replacement whose clock is behind has refuted an old record of this node by `RESTART`.
-        // This node may have raised its incarnation since, so half of that is enough.
+        // The incarnation of a later process is higher by `RESTART` or more, even if its clock is
+        // behind. This node may have raised its own since then, so half of that is enough.
         let is_later = boot_epoch(own) > 0 && incarnation.saturating_sub(own) >= RESTART / 2;
-        if !state.is_live() || !is_later || address == Some(self.cx.table.address(me)) {
+        let has_own_address = address == Some(self.cx.table.address(me));
+        if !state.is_live() || !is_later || has_own_address {
             return false;
         }
         let Membership { own_name, absence, .. } = &mut *self.membership;
         // After a standstill, this packet can come before the period that notices the missing acks.
         let was_away = own_name.missing_periods > 0 || absence.lacks_acks(now, &self.cx.config);
-        // Processes that were replaced together probe each other, which gives no name back.
-        let has_yielded = own_name.yielded_epoch == Some(boot_epoch(own));
+        // Processes that were replaced together probe each other, and so seem to be in touch again.
+        let memory = self.cx.config.probe_interval * YIELD_PERIODS;
+        let has_yielded = own_name
+            .yielded
+            .is_some_and(|(at, epoch)| epoch == boot_epoch(own) && now.since(at) < memory);
         if !was_away && !has_yielded {
             return false;
         }
-        own_name.yielded_epoch = Some(boot_epoch(own));
+        own_name.yielded = Some((now, boot_epoch(own)));
         if let Some(address) = address {
             self.report_rival(address, incarnation, origin.source.member);
         }

@@ -76,6 +76,22 @@ fn forged_replacement_is_refuted_within_seconds() {
 }
 
 #[test]
+fn forgery_after_a_pause_is_forgotten() {
+    let mut cluster = cluster(4);
+    cluster.freeze(OLD, 10.0);
+    cluster.run(13.0);
+    let incarnation = cluster.node(OLD).local_member().incarnation + (100 << 32);
+    let forged = MemberUpdate { incarnation, address: Some(addr(NEW)), ..alive(OLD) };
+    // No other member gets the record, so none declares its address dead.
+    for is_refuted in [false, true] {
+        cluster.inject(addr(1), OLD, GossipMessage::Gossip { updates: vec![forged.clone()] });
+        cluster.run(2.0);
+        assert_eq!(cluster.node(OLD).local_member().incarnation > incarnation, is_refuted);
+        cluster.run(300.0);
+    }
+}
+
+#[test]
 fn merged_clusters_keep_the_greater_address() {
     let mut cluster = cluster(5);
     cluster.start(10);
