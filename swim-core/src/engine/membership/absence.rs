@@ -12,7 +12,7 @@
 //!    out no member list meanwhile, because that would be incomplete.
 //!
 //! An unconfirmed member travels as a [`question`]. It stays unconfirmed until its verdict at most.
-//! A suspect also becomes unconfirmed if a peer reports its death well before this node's verdict.
+//! A suspect that this node has never known alive is unconfirmed too, once a peer reports it dead.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

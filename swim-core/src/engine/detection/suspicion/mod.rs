@@ -67,6 +67,8 @@ pub(crate) struct Suspicion {
     pub(crate) confirmations: Confirmations,
     /// True if another member has reported the death.
     pub(crate) has_other_verdict: bool,
+    /// True if the member was a suspect already when this node learned of it.
+    pub(crate) is_taken_over: bool,
     /// When this node last pinged the suspect by stream, as its monitor or its finder.
     pub(crate) last_stream: Option<Time>,
     /// True if the suspect's host has refused a connection since the monitor's last stream.
@@ -236,6 +238,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             first_seq,
             confirmations,
             has_other_verdict: false,
+            is_taken_over: false,
             last_stream: None,
             is_refusing: false,
             expiry: None,

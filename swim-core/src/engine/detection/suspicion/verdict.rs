@@ -64,17 +64,15 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
         let is_first = !suspicion.has_other_verdict;
         suspicion.has_other_verdict = true;
+        // A node that has joined late waits a whole pause itself. It must not hand the suspect to
+        // the next newcomer, or a series of joins would keep a dead member listed.
+        if suspicion.is_taken_over {
+            self.cx.table.unconfirmed.insert(member);
+        }
         if suspicion.silence().is_none() {
             self.start_waiting(now, member, Role::Follower);
         } else if is_first {
             self.rearm_expiry(now, member);
-        }
-        // A node that has joined late still has much of its own pause left. It must not hand the
-        // suspect to the next newcomer, or a series of joins would keep a dead member listed.
-        if let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member)
-            && self.time_left(now, member, silence) > self.cx.config.probe_interval
-        {
-            self.cx.table.unconfirmed.insert(member);
         }
     }
 
