@@ -12,8 +12,6 @@ use crate::metrics::get;
 fn replaced_agent_is_unready_and_refuses_force_leave() {
     let full = ["--max-members", "3"];
     let [a, b, c] = Agent::group(["a", "b", "c"], &full);
-    // The subject is a member that has completed its join.
-    until("c is ready", || get(&c, "/readyz").0 == 200);
     c.process.signal(Signal::STOP);
     [&a, &b].into_iter().for_each(|it| it.until_states("a:alive b:alive c:dead"));
     let d = Agent::start("d", &[&full[..], &["--join", &a.gossip.to_string()]].concat());

@@ -388,3 +388,54 @@ fn last_survivor_takes_a_newcomer() {
     cluster.run(LONG);
     assert_eq!(first_list_of_newcomer(&mut cluster), ["n0", "newcomer"]);
 }
+
+#[test]
+fn old_verdict_hides_no_suspect_from_a_newcomer() {
+    let mut cluster = running(|number| {
+        let mut config = member(number);
+        config.tolerate_pause = Some(2 * MINUTE);
+        config
+    });
+    // The two hosts report all others dead, and return while `n5` has been paused for 20 s.
+    cluster.cut(3..LAST, |others| {
+        others.run(150 * SECOND);
+        others.take(LAST);
+        others.run(20 * SECOND);
+    });
+    cluster.run(30 * SECOND);
+    assert!(first_list_of_newcomer(&mut cluster).contains(&"n5".to_owned()));
+}
+
+/// Pauses `n0` while new agents take the hosts of all others. Its seed's name leads to host 1
+/// before that, and to `seed` afterwards.
+fn resume_among_new_agents(seed: usize) -> Cluster {
+    let mut cluster = Cluster::unconnected((0..SIZE).map(|number| {
+        let mut config = member(number);
+        if number == 0 {
+            config.seeds = vec!["seed.example:7946".to_owned()];
+        }
+        config
+    }));
+    cluster.named_seed = addr(1);
+    cluster.run(15 * SECOND);
+    cluster.pause(|others| {
+        (1..SIZE).for_each(|host| _ = others.replace(host, later(host, &format!("new{host}"), 1)));
+        others.run(10 * SECOND);
+    });
+    cluster.named_seed = addr(seed);
+    cluster
+}
+
+#[test]
+fn resumed_node_soon_joins_its_seeds_successor() {
+    let mut cluster = resume_among_new_agents(1);
+    cluster.run(4 * SECOND);
+    assert!(cluster.nodes[1].members().get("n0").is_some());
+}
+
+#[test]
+fn former_address_of_a_seed_merges_no_clusters() {
+    let mut cluster = resume_among_new_agents(SIZE);
+    cluster.run(2 * MINUTE);
+    assert!(cluster.nodes[1].members().get("n0").is_none());
+}

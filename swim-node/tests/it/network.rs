@@ -82,6 +82,8 @@ pub(crate) struct Cluster {
     pub(crate) closed_links: Vec<End>,
     pub(crate) in_flight: VecDeque<Packet>,
     pub(crate) links: Vec<Link>,
+    /// The result of a lookup of any seed that is no address.
+    pub(crate) named_seed: SocketAddr,
 }
 
 impl Cluster {
@@ -97,7 +99,7 @@ impl Cluster {
         let now = Instant::now();
         let nodes = configs.into_iter().map(|it| NodeCore::new(it, now).unwrap()).collect();
         let (events, sent, closed_links, in_flight, links) = Default::default();
-        Self { now, nodes, events, sent, closed_links, in_flight, links }
+        Self { now, nodes, events, sent, closed_links, in_flight, links, named_seed: addr(0) }
     }
 
     /// Runs the nodes on a network without faults and delays.
@@ -142,7 +144,8 @@ impl Cluster {
         let (node, mut bytes) = (&mut self.nodes[number], BytesMut::new());
         if let Some(event) = node.poll_event() {
             if let Event::LookUp(seeds) = &event {
-                let found = seeds.iter().map(|it| Lookup::new(it, Ok(vec![it.parse().unwrap()])));
+                let address = |seed: &str| seed.parse().unwrap_or(self.named_seed);
+                let found = seeds.iter().map(|it| Lookup::new(it, Ok(vec![address(it)])));
                 node.handle_lookup(self.now, found.collect());
             }
             self.events.push((number, event));
