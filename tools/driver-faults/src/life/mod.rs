@@ -30,6 +30,7 @@ const FIXED_SEEDS: &[u64] = &[
     31352, // A restarted agent learns of a suspected seed only from its second peer.
     50454, // A restarted agent is isolated during its wait.
     70195, // A survivor restarts, and its peers still lack the suspect that it has withheld.
+    81541, // An agent restarts in a minority, whose other member withholds its suspects.
     // The plans from here on have a host that is away.
     100_008, // A host returns after a member has left.
     100_067, // A host learns of a leave from a peer that saw it.
@@ -50,6 +51,7 @@ const FIXED_SEEDS: &[u64] = &[
     102_008, // A host boots beside a survivor that still suspects the others.
     102_031, // The seed is gone, and the only other member puts the join off.
     270_088, // A sole survivor puts a join off for ten seconds.
+    281_112, // A member returns just after a restarted agent has given it up.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 4;

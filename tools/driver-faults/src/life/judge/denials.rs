@@ -1,7 +1,7 @@
 //! An answer lacks a member only where the table allows that.
 
 use super::agent::Agent;
-use super::table::{EXCHANGE_TIME, SLACK, Situation};
+use super::table::{ABSENCE_TIME, EXCHANGE_TIME, SLACK, Situation};
 use crate::life::history::{Answer, List, Name, Question, Sample};
 use crate::life::plan::Members;
 use crate::plan::Member;
@@ -79,7 +79,8 @@ fn is_known_to_peer(agent: Agent<'_>, member: Member) -> bool {
         })
 }
 
-/// A peer that was isolated or asleep passes on no member that it has not reached since.
+/// A peer that was isolated, asleep or long in a minority is absent. It then passes on no member
+/// that it has not reached since.
 fn was_away_from(peer: Agent<'_>, member: Member) -> bool {
     let moments = peer.samples().map(|sample| (peer.at(sample.at), sample));
     let mut apart = moments.take_while(|(it, _)| it.time_linked(peer.latest_of(member)).is_none());
@@ -87,8 +88,11 @@ fn was_away_from(peer: Agent<'_>, member: Member) -> bool {
         let has_woken = it.time_awake() < it.age().min(SLACK);
         // Hosts that refuse connections isolate nobody, but send no acks either.
         let was_alone = it.time_without_peers() > EXCHANGE_TIME && it.list().live.contains(&member);
+        let was_in_minority = it.list().live.contains(&member)
+            && it.time_while(|it, _| 2 * it.peers().count() < it.list().live.len()) > ABSENCE_TIME;
         has_woken
             || was_alone
+            || was_in_minority
             || it.time_isolated() > 0 && sample.services().is_some_and(|it| it.is_stale)
     })
 }
@@ -121,6 +125,10 @@ fn is_late(agent: Agent<'_>, member: Member) -> bool {
     if before.is_some_and(|it| it.life.address != latest.life.address)
         && agent.samples().any(|it| it.has_service_of(member))
     {
+        return false;
+    }
+    // The earlier answers are judged too. If they rightly lacked the member, its keys need time.
+    if latest.age() <= EXCHANGE_TIME && has_given_up(agent.at(latest.life.time.start), member) {
         return false;
     }
     let has_seen_end = |it: Agent<'_>| it.has_seen_end_of(member);

@@ -25,8 +25,8 @@ pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'stat
                 }
                 None => {
                     let time = time_out_of_reach(agent, member).min(agent.time_in_touch()?);
-                    let is_overdue = time > detection + plan.tolerate_pause
-                        || time > detection && !was_cut_off_with_group(agent, time);
+                    let is_overdue = time > detection
+                        && time > detection + outage_of_group(agent, time).min(plan.tolerate_pause);
                     is_overdue.then_some("lost host after the pause")
                 }
             };
@@ -35,15 +35,17 @@ pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'stat
     })
 }
 
-/// Returns true if a listed member has come back within the last `time`, and the agent had reached
-/// fewer than two thirds of its members before. The agent itself may have been cut off then.
-fn was_cut_off_with_group(agent: Agent<'_>, time: Millis) -> bool {
-    agent.others().any(|other| {
-        let Some(back_for) = agent.time_linked(other).filter(|it| *it < time) else { return false };
+/// Returns for how long the agent had reached fewer than two thirds of its members, when one of
+/// them came back within the last `time`. The agent itself may have been cut off for that long.
+fn outage_of_group(agent: Agent<'_>, time: Millis) -> Millis {
+    let reaches_few =
+        |it: Agent<'_>, _: &Sample| 3 * (it.peers().count() + 1) < 2 * (it.list().live.len() + 1);
+    let outage = |other: Agent<'_>| {
+        let back_for = agent.time_linked(other).filter(|it| *it < time)?;
         let before = agent.at(agent.now - back_for - 1);
-        let (live, reached) = (&before.list().live, before.peers().count());
-        live.contains(&other.life.member) && 3 * (reached + 1) < 2 * (live.len() + 1)
-    })
+        before.list().live.contains(&other.life.member).then(|| before.time_while(reaches_few))
+    };
+    agent.others().filter_map(outage).max().unwrap_or(0)
 }
 
 fn time_out_of_reach(agent: Agent<'_>, member: Member) -> Millis {
