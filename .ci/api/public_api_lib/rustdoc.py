@@ -36,13 +36,13 @@ def write_wrapper() -> Path:
     return wrapper
 
 
-def read(workspace: Path, crates: Iterable[str]) -> Json:
+def read(workspace: Path, crates: Iterable[str], *options: str) -> Json:
     """Returns the API of these libraries with all their features."""
     files = [TARGET / "doc" / f"{crate.replace('-', '_')}.json" for crate in crates]
     # Cargo would take those of another version for current ones.
     for file in files:
         file.unlink(missing_ok=True)
-    arguments = ["--workspace", "--lib", "--no-deps", "--all-features"]
+    arguments = ["--workspace", "--lib", "--no-deps", "--all-features", *options]
     cargo(workspace, "doc", *arguments, RUSTDOC=str(write_wrapper()), RUSTDOCFLAGS=OPTIONS)
     return merge([json.loads(file.read_text("utf-8")) for file in files])
 

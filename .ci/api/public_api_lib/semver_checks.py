@@ -1,4 +1,7 @@
-"""Runs cargo-semver-checks. It is built at the first use, and kept in the user's cache folder."""
+"""Runs cargo-semver-checks. It is built at the first use, and kept in the user's cache folder.
+
+As a program, this only builds it, and prints its path.
+"""
 
 from __future__ import annotations
 
@@ -69,3 +72,7 @@ def compare(released: Json, today: Json) -> tuple[bool, str]:
             command += [f"--{name}-rustdoc", file]
         done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     return done.returncode == 0, done.stdout
+
+
+if __name__ == "__main__":
+    print(program())
