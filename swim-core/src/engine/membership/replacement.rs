@@ -28,7 +28,7 @@ const YIELD_PERIODS: u32 = 300;
 pub(crate) struct OwnName {
     /// Whether a member has probed this node in this period.
     pub(crate) is_probed: bool,
-    /// The periods with a probe that are still needed.
+    /// The periods with a probe that this node still needs to be in touch again; 0 if it is.
     missing_periods: u8,
     /// The number of live members when this node was last in touch with them.
     former_size: usize,
@@ -37,11 +37,12 @@ pub(crate) struct OwnName {
 }
 
 impl<P: Profile> Engine<P> {
-    /// Notes at the start of a period whether this node is in touch with its members.
+    /// Notes at the start of a period whether this node is in touch with its members. After a loss
+    /// of contact, it counts down [`PROBED_PERIODS`] periods in which a member probes this node.
     pub(super) fn follow_own_name(&mut self, now: Time) {
         let Membership { own_name, absence, reconnect, is_excluded, .. } = &mut self.membership;
         let live = self.cx.table.n();
-        // Members that have left or were removed are not behind a split.
+        // Only failed members can be behind a split, so the former size shrinks when others leave.
         own_name.former_size = own_name.former_size.clamp(live, live + reconnect.len());
         // A group that is cut off together still has acks and probes. So the loss of more than a
         // third of the members counts as being out of touch too.
@@ -60,6 +61,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
+    /// Returns true if over half of the members have failed since this node was last in touch.
     pub(crate) fn has_lost_majority(&self) -> bool {
         2 * self.cx.table.n() < self.membership.own_name.former_size
     }
@@ -86,9 +88,10 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             return false;
         }
         let Membership { own_name, absence, .. } = &mut *self.membership;
-        // After a standstill, this packet can come before the period that notices the missing acks.
+        // A frozen process can get this packet before its next period notices the missing acks.
         let was_away = own_name.missing_periods > 0 || absence.lacks_acks(now, &self.cx.config);
-        // Processes that were replaced together probe each other, and so seem to be in touch again.
+        // A node that has recently given way does so again, even if it seems to be in touch. Its
+        // probes may come from other processes that were replaced with it.
         let memory = self.cx.config.probe_interval * YIELD_PERIODS;
         let has_yielded = own_name
             .yielded

@@ -241,13 +241,14 @@ impl<B: Body> Archive<B> {
         self.between(0, settled).next_back().map_or(0, |stamp| stamp.ltime)
     }
 
-    /// Removes the lowest ID, or one above the clock, and moves the floor or the roof.
+    /// Removes an ID to make room. Its event must not be delivered again, so the floor rises to an
+    /// ID at or below the clock, and the roof sinks to an ID above the clock.
     pub(crate) fn forget(&mut self, stamp: Stamp, clock: u64) {
         self.entries.remove(&stamp);
+        let has_roof = self.roof > clock;
         if stamp.ltime <= clock {
             self.floor = self.floor.max(stamp.ltime);
-        } else if self.roof <= clock || stamp.ltime < self.roof {
-            // The roof only sinks, unless the clock has reached it and so has ended it.
+        } else if !has_roof || stamp.ltime < self.roof {
             self.roof = stamp.ltime;
         }
     }

@@ -214,11 +214,13 @@ impl<P: Profile> Engine<P> {
     pub(crate) fn offer_events<O: Output<P>>(&mut self, now: Time, to: MemberIdx, out: &mut O) {
         let events = &mut self.user_events;
         let needs_offer = self.detection.stream_fallback.only_streams_reach(&self.cx, to);
-        if !needs_offer || events.offers == 0 || events.history == History::AwaitsClock {
+        let has_quota = events.offers > 0;
+        if !needs_offer || !has_quota || events.history == History::AwaitsClock {
             return;
         }
         let since = Time(now.0.saturating_sub(micros(OFFERED * self.cx.config.probe_interval)));
-        // The offer covers the recent events that still have their bodies, up to a maximum number.
+        // The offer has the events after the Lamport time `above`. That leaves out events from
+        // before `since`, events whose bodies may be gone, and all but the latest `2 * WINDOW`.
         let mut above = events.archive.last_before(since).max(events.archive.whole_above());
         if let Some(first_omitted) = events.archive.between(0, u64::MAX).rev().nth(2 * WINDOW) {
             above = above.max(first_omitted.ltime);

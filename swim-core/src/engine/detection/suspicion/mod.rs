@@ -40,10 +40,10 @@ pub(crate) enum Phase {
 pub(crate) struct Silence {
     /// Its start on the [listening clock](Suspector::listening_time).
     pub(crate) since: Time,
-    /// The real time since which this node has left out no ping, and so has missed no gap between
-    /// two outages. In the earlier phases, a node in poor health pings too rarely for that.
+    /// The real time since which this node has sent each ping that was due, so that it would have
+    /// noticed a short return. In the earlier phases, a node in poor health pings too rarely.
     pub(crate) unreached_since: Time,
-    /// The messages that this node had received then. Named timers have no better clock.
+    /// The count of received messages at its start. It shows isolation if the caller runs timers.
     pub(crate) messages_before: u64,
     pub(crate) role: Role,
 }
@@ -283,7 +283,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     }
 
     /// Marks a suspect as Alive again, because it has answered this node. Only this node's view
-    /// changes. If the suspicion is being gossiped, this node ignores that for some time.
+    /// changes. Others may still gossip the suspicion, so this node ignores it for some time.
     pub(crate) fn confirm_alive(&mut self, now: Time, member: MemberIdx) {
         self.reject_report(member);
         let Some(record) = self.cx.table.get(member).copied() else { return };
@@ -305,8 +305,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Sends a member the suspicion that this node ignores, if its refutation is overdue. Its ack
-    /// may have answered a ping without the suspicion, and the accusers may have no other path.
+    /// Handles a member that has answered this node, but has not refuted the suspicion of others in
+    /// time. Its accusers may have no path to it, so this node sends it the suspicion.
     pub(crate) fn forward_ignored_suspicion(&mut self, now: Time, member: MemberIdx) {
         let Some(alive) = self.detection.suspicions.confirmed_alive.get_mut(&member) else {
             return;
@@ -321,8 +321,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Sends a member that is Alive here a suspicion, so that it refutes this incarnation.
     pub(super) fn send_suspicion(&mut self, member: MemberIdx, incarnation: Incarnation) {
         let (state, accusers) = (MemberState::Suspect, Accusers::default());
-        let own = self.gossiper().rumor(member, 0);
-        let rumor = Rumor { state, incarnation, accusers, with_profile: false, ..own };
+        let alive = self.gossiper().rumor(member, 0);
+        let rumor = Rumor { state, incarnation, accusers, with_profile: false, ..alive };
         self.gossiper().send_rumor(rumor, Dest::Member(member));
     }
 }

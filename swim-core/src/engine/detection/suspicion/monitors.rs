@@ -155,8 +155,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.suspicions.get(suspect).is_some_and(|it| it.is_refusing)
     }
 
-    /// Sends a ping with the suspicion in one datagram, under the sequence numbers of a probe.
-    /// Repeats both by stream if the caller `wants_stream`, or if only streams reach the member.
+    /// Sends a suspect a ping and the suspicion in one datagram. Repeats both by stream if the
+    /// caller `wants_stream`, or if only streams reach the member. As in a probe, `seq` starts a
+    /// block of sequence numbers, and the stream gets the last one.
     pub(in crate::engine::detection) fn ping_suspect(
         &mut self,
         now: Time,
@@ -188,6 +189,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             // No stream is left. The suspect may be reachable now without this node noticing.
             self.detection.suspicions.set_unreached_since(member, now);
         }
+        // A missing ack shows nothing if the member needs a stream, and got only a datagram.
         let has_used_working_path = has_stream || !needs_stream;
         if has_used_working_path {
             self.detection.recent_pings.record_ping(now, member, now);
@@ -201,9 +203,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if self.detection.suspicions.is_expired(member) {
             return false;
         }
-        // A refused stream does not stay open. A member without datagrams gets no other ping.
+        // Two kinds of stream are exempt: one that the host refuses, because it does not stay open,
+        // and one to a member that datagrams do not reach, because it gets no other ping.
         let is_exempt = self.is_refusing(member) || self.only_streams_reach(member);
-        // With a share of one packet, exempt streams would take those that the last pings need.
+        // If this node may send only one packet, even those count. They would otherwise use up the
+        // streams that the last pings need.
         !is_exempt || self.share_of_packets(now, member) <= 1
     }
 

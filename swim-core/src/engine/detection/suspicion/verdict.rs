@@ -40,8 +40,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         self.rearm_expiry(now, member);
     }
 
-    /// The time for which a suspect has been silent, without this node's own outage. That is one
-    /// tolerated pause at most, so that lasting trouble prevents no verdict.
+    /// The time for which a suspect has been silent, minus this node's own outage. At most one
+    /// tolerated pause is subtracted, so that a lasting outage cannot prevent the verdict.
     fn silent_for(&self, now: Time, silence: Silence) -> Duration {
         let overlap = self.detection.own_outage.after(silence.since);
         self.listening_time(now).since(silence.since + overlap.min(self.cx.config.tolerate_pause))
@@ -64,8 +64,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
         let is_first = !suspicion.has_other_verdict;
         suspicion.has_other_verdict = true;
-        // A node that has joined late waits a whole pause itself. It must not hand the suspect to
-        // the next newcomer, or a series of joins would keep a dead member listed.
+        // Each node that joins waits a whole pause for the suspects in its first member list. So a
+        // series of joins could keep a dead member listed. Member lists omit an unconfirmed member.
         if suspicion.is_taken_over {
             self.cx.table.unconfirmed.insert(member);
         }
@@ -91,7 +91,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Handles the timer of a suspicion. Returns true if the caller must start the last probe.
+    /// Handles the timer of a suspicion. It fires at the end of the pause, and then in each probe
+    /// interval until a verdict. Returns true if the caller must start the last probe.
     #[must_use]
     pub(crate) fn suspicion_timed_out(&mut self, now: Time, member: MemberIdx) -> bool {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
@@ -111,7 +112,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             return false;
         }
         if retries == 0 {
-            // An open probe has started within the pause. Its acks still count.
+            // An open probe began within the pause, so it cannot be the last. Its acks still count.
             self.detection.probes.close_of(member, &mut self.cx.deadlines);
         }
         self.detection.suspicions.set_phase(member, Phase::Expired(silence, retries));
@@ -124,11 +125,12 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let received_nothing = self.detection.receive_clock.messages() == silence.messages_before;
         let left = match self.cx.config.timers {
             Timers::Owned => self.time_left(now, member, silence),
+            // The caller runs the timers. This node may be isolated, so the suspicion starts again.
             Timers::Named if received_nothing && self.cx.guards_against_isolation() => {
                 silence.since = now;
                 self.time_left(now, member, silence)
             }
-            // A named timer ends the suspicion timeout, whatever the clock says.
+            // The caller's timer has ended the suspicion timeout, so only the pause can be left.
             Timers::Named => {
                 self.cx.config.tolerate_pause.saturating_sub(self.silent_for(now, silence))
             }
@@ -138,12 +140,13 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
         self.cx.stats.deaf += 1;
         self.detection.suspicions.set_phase(member, Phase::Waiting(silence));
-        // A clock that stands just before the end must not make the timer spin.
+        // The listening clock may stand still just before the end. The timer must not spin then.
         self.expire_after(now, member, left.max(self.cx.config.probe_timeout / 2));
         true
     }
 
-    /// Handles a probe that has failed although this node reaches others.
+    /// Handles a probe that has failed although this node reaches others. If the member's pause is
+    /// over, this was its last probe, and it is declared dead.
     pub(in crate::engine::detection) fn decide(&mut self, now: Time, member: MemberIdx) {
         if let Some(Phase::Expired(silence, _)) = self.detection.suspicions.phase(member)
             && !self.keep_waiting(now, member, silence)
@@ -161,6 +164,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let by = if reason == Reason::Crashed { Some(self.cx.table.me) } else { first_accuser };
         self.mark_gone(now, member, MemberState::Dead, record.incarnation, Cause { by, reason });
         self.gossiper().enqueue(now, member, Some(0), false);
+        // The member may still run, and can refute only a death that it receives.
         if is_finder && self.cx.config.mechanisms.buddy {
             self.gossiper().send_record(member, Dest::Member(member));
         }
