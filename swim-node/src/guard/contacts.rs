@@ -120,7 +120,7 @@ impl Contacts {
         }
     }
 
-    /// Removes the failure from an outage, if datagrams have arrived since.
+    /// Forgets a failed stream that an outage explains, once a later datagram has arrived.
     pub(crate) fn forget_outage(&mut self, address: &SocketAddr) {
         if let Some(AddressContact { last_stream: Some(last), last_datagram, .. }) =
             self.get_mut(address)

@@ -97,25 +97,9 @@ impl Guard {
         }
         let peer = self.unaccepted_sender(env, packet, messages)?;
         // A peer that is known only by its address may name itself in its record.
-        let own_record = all_updates(messages).find(|it| is_own_record(env, packet, &peer, it));
-        let name = peer.name.clone().or(own_record.map(|it| it.id.into()));
-        let has_record = own_record.is_some();
-        // Later streams of this peer may have no name. Its host identifies them, unless the packet
-        // has come through a proxy.
-        let is_from_own_address =
-            own_record.is_some_and(|it| it.address.is_some_and(|at| is_source(packet, at)));
-        if is_from_own_address && peer.is_identified {
-            self.former_hosts.insert(packet.source.ip());
-        }
-        // If the embedding program rejects a joining peer, none of that peer's updates count.
-        let is_request = |it: MessageRef<'_>| matches!(it, MessageRef::SyncRequest { .. });
-        let is_join = packet.via == Via::Request && messages.iter().any(is_request);
-        if is_join
-            && let Some(record) = own_record
-            && !self.admission.check_requester(env, packet.from, &record)
-        {
-            messages.retain_updates(|_| false);
-        }
+        let name_in_record = self.check_sender_record(env, packet, &peer, messages);
+        let has_record = name_in_record.is_some();
+        let name = peer.name.clone().or(name_in_record);
 
         // A former member and this node may have marked each other dead. Both must refute that, so
         // the former member may also send updates about this node.
@@ -139,6 +123,30 @@ impl Guard {
             }
         };
         Some(Restricted { permitted, rest })
+    }
+
+    /// Returns the name in the record that a peer has sent about itself, if there is one. Removes
+    /// all updates of the packet if the peer asks to join, and the embedding program rejects it.
+    fn check_sender_record(
+        &mut self,
+        env: &mut Env,
+        packet: &Packet,
+        peer: &Peer,
+        messages: &mut Messages<'_>,
+    ) -> Option<MemberId> {
+        let record = all_updates(messages).find(|it| is_own_record(env, packet, peer, it))?;
+        let name = MemberId::from(record.id);
+        // Later streams of this peer may have no name. Its host identifies them, unless the packet
+        // has come through a proxy.
+        if peer.is_identified && record.address.is_some_and(|at| is_source(packet, at)) {
+            self.former_hosts.insert(packet.source.ip());
+        }
+        let is_request = |it: MessageRef<'_>| matches!(it, MessageRef::SyncRequest { .. });
+        let is_join = packet.via == Via::Request && messages.iter().any(is_request);
+        if is_join && !self.admission.check_requester(env, packet.from, &record) {
+            messages.retain_updates(|_| false);
+        }
+        Some(name)
     }
 
     /// Finds the sender of a packet, by the table at the top of this file. Returns `None` if the

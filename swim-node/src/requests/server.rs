@@ -220,17 +220,18 @@ impl Server {
             self.send_result(cx, key, Need::Reliable);
             return self.delivery.add(cx, &key.0);
         }
-        // An early confirmation has let the member send more requests, for answers of a known size.
-        let has_grown =
+        // A request that was confirmed early has let the member send more of them. Their number
+        // assumed answers of at most `allowance` bytes.
+        let is_oversized =
             matches!(confirmation, Confirmation::Early { allowance } if len > allowance);
         let is_by_datagram = cx.path(&key.0).is_short(len);
-        if has_grown && !is_by_datagram {
+        if is_oversized && !is_by_datagram {
             self.early_backlog_end = Some(deadline);
         }
-        // Larger datagrams would flood a slow path, so they wait until the member asks again. A
-        // late answer does not: the member's pauses double, so it may not ask before its deadline.
+        // Many oversized datagrams would flood a slow path, so each waits until the member repeats
+        // its request. The pauses between repeats double, so a late answer could miss its deadline.
         let is_late = cx.now() - received > MAX_PACED_CALL.min((deadline - received) / 4);
-        let awaits_repetition = has_grown && is_by_datagram && !is_late;
+        let awaits_repetition = is_oversized && is_by_datagram && !is_late;
         if !awaits_repetition {
             self.send_result(cx, key, need);
         }

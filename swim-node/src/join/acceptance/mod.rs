@@ -111,8 +111,8 @@ impl Joiner {
         self.acceptance.is_outside() || (!env.is_single_node() && self.rejection(env).is_some())
     }
 
-    /// Returns why the cluster rejects this node, if it does. During the first join, the answer to
-    /// the join shows that. Later, a poll normally decides.
+    /// Returns why the cluster rejects this node, if it does. Normally a poll of several members
+    /// decides that. While no poll can run, as in the first join, one member's answer is enough.
     pub(crate) fn rejection(&self, env: &Env) -> Option<&Unreached> {
         if self.acceptance.is_outside() {
             return self.acceptance.cause();
@@ -120,7 +120,7 @@ impl Joiner {
         let unreached = self.reachability.unreached(env.now)?;
         let is_rejected = match unreached.reason {
             UnreachedReason::NoAnswer => false,
-            // A node with a closed port starts no poll, and these answers do not open the port.
+            // No poll runs while the port counts as closed, and these answers do not change that.
             UnreachedReason::NameConflict | UnreachedReason::TableFull => {
                 self.is_in_first_join() || self.reachability.port.is_closed(env.now)
             }
