@@ -52,6 +52,8 @@ const FIXED_SEEDS: &[u64] = &[
     102_031, // The seed is gone, and the only other member puts the join off.
     270_088, // A sole survivor puts a join off for ten seconds.
     281_112, // A member returns just after a restarted agent has given it up.
+    281_962, // An agent learns of a lost host only after a long split.
+    281_979, // The first peer of a restarted agent restarts too, and takes a suspect over.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 4;

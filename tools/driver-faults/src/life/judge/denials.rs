@@ -58,7 +58,8 @@ fn is_known_to_peer(agent: Agent<'_>, member: Member) -> bool {
     let gives = |peer: Agent<'_>| peer.time_while(|_, it| it.has_service_of(member));
     // A peer that is found after the join does not gossip its suspects again.
     let is_source = |peer: Agent<'_>| {
-        agent.first_contact().is_some_and(|at| agent.at(at).has_met(peer.life.member))
+        let first_contact = agent.first_contact().filter(|at| *at >= peer.life.time.start);
+        first_contact.is_some_and(|at| agent.at(at).has_met(peer.life.member))
     };
     let is_due = agent.has_met(member) || agent.time_in_reach(agent.latest_of(member)).is_some();
     let has_own_verdict = agent.has_seen_end_of(member) && !agent.list().live.contains(&member);

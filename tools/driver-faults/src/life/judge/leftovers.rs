@@ -48,10 +48,13 @@ fn outage_of_group(agent: Agent<'_>, time: Millis) -> Millis {
     agent.others().filter_map(outage).max().unwrap_or(0)
 }
 
+/// An agent that learns of a lost host late waits a whole pause itself.
 fn time_out_of_reach(agent: Agent<'_>, member: Member) -> Millis {
-    agent.time_while(|agent, _| {
+    let first_listed = agent.lists().filter(|(_, list)| list.live.contains(&member)).last();
+    let time = agent.time_while(|agent, _| {
         !agent.others().any(|it| it.life.member == member && agent.time_linked(it).is_some())
-    })
+    });
+    first_listed.map_or(time, |(at, _)| time.min(agent.now - at))
 }
 
 pub(super) fn check_members(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
