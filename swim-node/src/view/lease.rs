@@ -16,7 +16,7 @@ struct Shared {
     clock: NodeClock,
     /// The longest time without an input in which no other member can have taken the lead.
     max_gap: Duration,
-    /// The node does not lead before this time. `None` after it was dropped.
+    /// The node does not lead before this time. `None` while that time is unknown.
     starts: Mutex<Option<Instant>>,
 }
 
@@ -59,7 +59,7 @@ impl Lease {
         }
     }
 
-    /// Suspends the leases of all snapshots until this time, or for good.
+    /// Suspends the leases of all snapshots until this time, or until the next call.
     pub(super) fn suspend(&self, until: Option<Instant>) {
         *self.shared.starts.lock().unwrap_or_else(PoisonError::into_inner) = until;
     }

@@ -46,6 +46,8 @@ pub(crate) struct OwnDeath {
     slept: Duration,
     /// When the last outage ended, until a member challenges this node.
     returned: Option<Instant>,
+    /// Whether a message has ended an outage, but the node may still be absent.
+    awaits_ack: bool,
     must_step_back: bool,
     stepped_back: Option<Instant>,
 }
@@ -67,6 +69,7 @@ impl OwnDeath {
             has_minority_verdict: false,
             slept: Duration::ZERO,
             returned: None,
+            awaits_ack: false,
             must_step_back: false,
             stepped_back: None,
         }
@@ -84,10 +87,22 @@ impl OwnDeath {
             return;
         }
         self.recovered = Some(now);
-        self.lease.suspend(Some(now + self.interval * REPORT_INTERVALS));
+        self.awaits_ack = true;
         self.returned = Some(now);
         // A sleep does not count here, because it may be a clock that was set forward.
         self.must_step_back |= lasted >= self.reaped_after;
+    }
+
+    /// Completes the return from an outage. A refused connection ends the silence too, although all
+    /// members may have been replaced. So an absent node has returned only with a member's ack.
+    #[inline]
+    pub(crate) fn follow_return(&mut self, env: &Env) {
+        if self.awaits_ack {
+            self.awaits_ack = env.protocol.is_absent();
+            self.returned = self.returned.map(|_| env.now);
+            let report_due = env.now + self.interval * REPORT_INTERVALS;
+            self.lease.suspend((!self.awaits_ack).then_some(report_due));
+        }
     }
 
     pub(super) fn record_sleep(&mut self, lasted: Duration, now: Instant) {
