@@ -21,8 +21,6 @@ pub(super) const LOOKUP_ON_SEGMENT: Duration = Duration::from_secs(600);
 /// the longest is twice that. A seed that restarts without seeds of its own is a single-node cluster
 /// until another node joins through it.
 pub(super) const LOOKUP_AFTER_LOSS: Duration = Duration::from_secs(5);
-/// Time from the ack of a member's successor to the next lookup. It limits what forged acks cause.
-const LOOKUP_AFTER_SUCCESSOR: Duration = Duration::from_millis(500);
 
 /// Returns the time between two lookups of a node that has joined.
 pub(super) fn usual_pause(seeds: &[String], is_alone: bool) -> Duration {
@@ -106,9 +104,9 @@ impl LookupSchedule {
         self.next = self.next.map(|at| at.min(soon));
     }
 
-    /// Brings the next lookup forward, because an unknown agent has a member's address.
-    pub(crate) fn handle_successor(&mut self, now: Instant) {
-        self.next = self.next.map(|at| at.min(now + LOOKUP_AFTER_SUCCESSOR));
+    /// Makes the next lookup due, unless one is under way.
+    pub(super) fn hasten(&mut self, now: Instant) {
+        self.next = self.next.map(|at| at.min(now));
     }
 
     /// Moves the next lookup to a random time, because the lost members are back.
