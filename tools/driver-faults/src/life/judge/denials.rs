@@ -4,7 +4,7 @@ use super::agent::Agent;
 use super::table::{ABSENCE_TIME, EXCHANGE_TIME, SLACK, Situation};
 use crate::life::history::{Answer, List, Name, Question, Sample};
 use crate::life::plan::Members;
-use crate::plan::Member;
+use crate::plan::{Member, Millis};
 
 pub(super) fn check(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
     let all: Members = agent.all().map(|it| it.life.member).collect();
@@ -89,13 +89,19 @@ fn was_away_from(peer: Agent<'_>, member: Member) -> bool {
         let has_woken = it.time_awake() < it.age().min(SLACK);
         // Hosts that refuse connections isolate nobody, but send no acks either.
         let was_alone = it.time_without_peers() > EXCHANGE_TIME && it.list().live.contains(&member);
-        let was_in_minority = it.list().live.contains(&member)
-            && it.time_while(|it, _| 2 * it.peers().count() < it.list().live.len()) > ABSENCE_TIME;
+        let was_in_minority = it.list().live.contains(&member) && is_absent_in_minority(it);
         has_woken
             || was_alone
             || was_in_minority
             || it.time_isolated() > 0 && sample.services().is_some_and(|it| it.is_stale)
     })
+}
+
+/// The fewer members an agent reaches, the sooner its periods without an ack add up to an absence.
+fn is_absent_in_minority(agent: Agent<'_>) -> bool {
+    let deficit = |it: Agent<'_>| it.list().live.len().saturating_sub(2 * it.peers().count());
+    let time = agent.time_while(|it, _| deficit(it) > 0);
+    time * deficit(agent) as Millis > ABSENCE_TIME * agent.list().live.len() as Millis
 }
 
 fn had_peer_lately(agent: Agent<'_>) -> bool {
