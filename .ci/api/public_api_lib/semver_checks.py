@@ -24,11 +24,14 @@ def program() -> Path:
     program = root / "bin/cargo-semver-checks"
     if not program.exists():
         print(f"building cargo-semver-checks {VERSION} in {root}", flush=True)
+        root.mkdir(parents=True, exist_ok=True)
         command = ["cargo", "install", "--quiet", "--locked", "--debug", "--root", str(root)]
         # Its own profile optimizes all dependencies, which takes three times as long.
         for setting in ("debug=false", "incremental=false", 'package."*".opt-level=0'):
             command += ["--config", f"profile.dev.{setting}"]
-        subprocess.run([*command, f"cargo-semver-checks@{VERSION}"], check=True)
+        with tempfile.TemporaryDirectory(dir=root) as builds:
+            command += ["--target-dir", builds, f"cargo-semver-checks@{VERSION}"]
+            subprocess.run(command, check=True)
     return program
 
 
