@@ -101,8 +101,8 @@ fn can_confirm(cx: &Context<'_>, question: &[u8]) -> bool {
     if !items(question).any(|it| it.fate == Fate::Awaited) {
         return false;
     }
-    // A member that is live here will reach the asker. The exceptions are the suspects that have
-    // not answered since this node's own absence, because it does not pass those on.
+    // A member that is live here will reach the asker. The exceptions are the unconfirmed
+    // suspects, as after this node's own absence, because it does not pass those on.
     let withheld =
         BTreeSet::from_iter(cx.protocol().unconfirmed_suspects().map(|it| it.id.as_str()));
     let mut asked = items(question).filter(|it| !withheld.contains(it.name));
