@@ -30,6 +30,7 @@ const FIXED_SEEDS: &[u64] = &[
     31352, // A restarted agent learns of a suspected seed only from its second peer.
     50454, // A restarted agent is isolated during its wait.
     70195, // A survivor restarts, and its peers still lack the suspect that it has withheld.
+    70029, // The same, after the peer has run with a wrong key.
     81541, // An agent restarts in a minority, whose other member withholds its suspects.
     // The plans from here on have a host that is away.
     100_008, // A host returns after a member has left.

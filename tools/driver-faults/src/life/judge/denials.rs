@@ -157,8 +157,8 @@ fn is_late(agent: Agent<'_>, member: Member) -> bool {
 }
 
 /// Returns true if a restarted agent serves lists without a member that was live at its stop. It
-/// then counts as a peer that knows the cluster, and [`is_late`] judges those lists too.
+/// then counts as a peer that knows the cluster.
 fn has_given_up(agent: Agent<'_>, member: Member) -> bool {
     agent.samples().next().is_some_and(|it| it.is_current() && !it.has_service_of(member))
-        && agent.former().is_some_and(|it| it.list().live.contains(&member))
+        && agent.live_at_stop().contains(&member)
 }
