@@ -55,6 +55,8 @@ const FIXED_SEEDS: &[u64] = &[
     281_112, // A member returns just after a restarted agent has given it up.
     281_962, // An agent learns of a lost host only after a long split.
     281_979, // The first peer of a restarted agent restarts too, and takes a suspect over.
+    283_927, // A seed without a data directory learns late of the members that reject it.
+    283_991, // Newcomers have taken over a sleeping suspect, and one of them reports it dead.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 4;

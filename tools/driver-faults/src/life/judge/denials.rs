@@ -77,6 +77,7 @@ fn is_known_to_peer(agent: Agent<'_>, member: Member) -> bool {
                 && gives(peer).min(time) > EXCHANGE_TIME
                 && peer.time_knowing() > EXCHANGE_TIME
                 && !was_away_from(peer, member)
+                && !has_taken_over_dead(peer, member)
         })
 }
 
@@ -95,6 +96,13 @@ fn was_away_from(peer: Agent<'_>, member: Member) -> bool {
             || was_in_minority
             || it.time_isolated() > 0 && sample.services().is_some_and(|it| it.is_stale)
     })
+}
+
+/// A peer passes on no suspect that it has never reached, once another agent has reported it dead.
+fn has_taken_over_dead(peer: Agent<'_>, member: Member) -> bool {
+    let is_reached = |it: Agent<'_>| it.time_linked(peer.latest_of(member)).is_some();
+    !peer.samples().any(|sample| is_reached(peer.at(sample.at)))
+        && peer.others().any(|it| it.has_met(member) && it.list().dead.contains(&member))
 }
 
 /// The fewer members an agent reaches, the sooner its periods without an ack add up to an absence.
@@ -145,7 +153,10 @@ fn is_late(agent: Agent<'_>, member: Member) -> bool {
         let is_old = last.age() >= agent.plan.wait_in_touch();
         let lacks = |it: &Sample| !it.has_service_of(member) || !it.is_current();
         let mut since_start = peer.samples().take_while(|it| it.at >= agent.life.time.start);
-        let is_withheld = || peer.has_met(member) && was_away_from(peer, member);
+        let is_withheld = || {
+            peer.has_met(member)
+                && (was_away_from(peer, member) || has_taken_over_dead(peer, member))
+        };
         agent.has_met(peer.life.member)
             && (since_start.any(lacks) && (is_old || peer.lineage().any(has_seen_end))
                 || is_withheld()

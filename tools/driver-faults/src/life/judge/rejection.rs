@@ -32,17 +32,19 @@ impl Agent<'_> {
         Some(self.time_linked(other)?.min(self.time_with(|list| self.is_rejecting(list, other))?))
     }
 
-    /// Returns true if it has the address of the other, from its list or as a seed.
-    fn can_contact(self, other: Self) -> bool {
-        let (list, member) = (self.list(), other.life.member);
-        let is_listed = list.records.get(&member).is_some_and(|it| it.0 == other.life.address);
-        is_listed && !list.left.contains(&member) || self.life.seeds.contains(&other.life.address)
+    /// Returns for how long it has had the address of the other, from its list or as a seed.
+    fn time_with_address(self, other: Self) -> Option<Millis> {
+        let (member, address) = (other.life.member, other.life.address);
+        self.time_with(|list| {
+            let is_listed = list.records.get(&member).is_some_and(|it| it.0 == address);
+            is_listed && !list.left.contains(&member) || self.life.seeds.contains(&address)
+        })
     }
 
     /// Returns for how long two members that it can contact have rejected it.
     fn time_rejected(self) -> Option<Millis> {
-        let known = self.others().filter(|it| self.can_contact(*it));
-        let mut times = Vec::from_iter(known.filter_map(|it| it.time_rejecting(self)));
+        let time = |it: Self| Some(it.time_rejecting(self)?.min(self.time_with_address(it)?));
+        let mut times = Vec::from_iter(self.others().filter_map(time));
         times.sort_unstable();
         times.into_iter().nth_back(1)
     }
@@ -65,7 +67,7 @@ pub(super) fn check_standing(agent: Agent<'_>, sample: &Sample) -> Option<(&'sta
 }
 
 pub(super) fn check_return(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
-    let mut known = agent.others().filter(|it| agent.can_contact(*it));
+    let mut known = agent.others().filter(|it| agent.time_with_address(*it).is_some());
     let other = known.find(|it| agent.time_in_reach(*it) > Some(SEED_TIME))?;
     let is_back = sample.is_ready && agent.peers().any(|(it, _)| it.index == other.index);
     let is_rejected = || agent.others().any(|it| it.time_rejecting(agent).is_some());
