@@ -44,7 +44,7 @@ pub(crate) struct OwnDeath {
     has_minority_verdict: bool,
     /// The host's sleep in the present outage, which the node's clock does not show.
     slept: Duration,
-    /// When the last outage ended, until a member challenges this node.
+    /// When the last outage ended, until a member appears that does not know this node.
     returned: Option<Instant>,
     /// Whether a message has ended an outage, but the node may still be absent.
     awaits_ack: bool,
@@ -110,9 +110,9 @@ impl OwnDeath {
         self.record_standstill(self.slept, now);
     }
 
-    /// Notes that a member validates this node's address, as it does before it adds a member. After
-    /// an outage, that member has reaped this node or has restarted, and so reports no death.
-    pub(crate) fn handle_challenge(&mut self, now: Instant) {
+    /// Notes that a member is new, or validates this node's address as that of a new one. After an
+    /// outage, that member has never known this node or has forgotten it, and so reports no death.
+    pub(crate) fn handle_unknowing_member(&mut self, now: Instant) {
         if let Some(returned) = self.returned.take() {
             self.must_step_back |= now < returned + self.interval * REJOIN_INTERVALS;
         }
@@ -123,6 +123,8 @@ impl OwnDeath {
     pub(super) fn record_standstill(&mut self, lasted: Duration, now: Instant) {
         if lasted > self.max_gap {
             self.recovered = Some(now);
+            // The first message may bring new members, before it ends the outage.
+            self.returned = Some(now);
             self.lease.suspend(Some(now + self.interval * ISOLATION_INTERVALS));
         }
     }
@@ -140,6 +142,8 @@ impl OwnDeath {
             self.has_minority_verdict = self.minority.is_some();
         } else if event.old_state == Some(MemberState::Dead) && event.reason == Reason::Refutation {
             self.must_step_back |= self.has_minority_verdict && self.was_cut_off(now);
+        } else if event.kind == EventKind::Joined {
+            self.handle_unknowing_member(now);
         }
     }
 
