@@ -189,13 +189,15 @@ impl Mirror {
         let mut request = vec![0; decode_frame_header(header, 16 << 20)?];
         stream.read_exact(&mut request)?;
         let (answers, packet) = self.reflect(&request, member, receiver)?;
-        if !answers.is_empty() {
+        let has_ack = answers.iter().any(|it| matches!(it, Ack { .. } | Nack { .. }));
+        if number(member) == 0 && !has_ack {
+            // This member only serves the seed's join, and then leaves. The answer to the join's
+            // question alone would put that join off.
+            write(stream, list)?;
+        } else if !answers.is_empty() {
             write(stream, &self.packet(&answers, None))?;
             // A watch stays open.
             io::copy(&mut stream, &mut io::sink())?;
-        } else if number(member) == 0 {
-            // This member only serves the seed's join, and then leaves.
-            write(stream, list)?;
         } else {
             let other = open(member, receiver, &packet)?;
             thread::scope(|scope| {
