@@ -182,7 +182,7 @@ impl NewAddresses {
     }
 }
 
-/// What happens to one update of a packet.
+/// The decision about one update of a packet.
 enum Decision {
     Keep,
     Drop,
@@ -195,7 +195,7 @@ enum Decision {
     },
 }
 
-/// What this node knows about the sender of a packet, and so about the addresses that it reports.
+/// The facts about a packet's sender that decide whether its reported addresses need a ping.
 struct SenderTrust {
     from: SocketAddr,
     reporter: Reporter,

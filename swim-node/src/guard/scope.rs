@@ -398,7 +398,7 @@ pub(super) fn is_known(env: &Env, update: &UpdateRef<'_>) -> bool {
         })
 }
 
-/// What happens to one message of a peer that this node may reject.
+/// The handling of one message of a peer that this node may reject.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Handling {
     /// All of it is handled now.
