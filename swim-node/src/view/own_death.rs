@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use swim_core::{EventKind, MemberEvent, MemberState, Reason};
 
 use crate::env::Env;
+use crate::view::isolation::IsolationMonitor;
 use crate::view::lease::Lease;
 use crate::view::member_view::MemberView;
 use crate::view::members::Members;
@@ -95,14 +96,22 @@ impl OwnDeath {
 
     /// Completes the return from an outage. A refused connection ends the silence too, although all
     /// members may have been replaced. So an absent node has returned only with a member's ack.
+    ///
+    /// A last survivor gets no ack. It may lead while it is isolated, because it then counts only
+    /// itself for the quorum.
     #[inline]
-    pub(crate) fn follow_return(&mut self, env: &Env) {
-        if self.awaits_ack {
-            self.awaits_ack = env.protocol.is_absent();
-            self.returned = self.returned.map(|_| env.now);
-            let report_due = env.now + self.interval * REPORT_INTERVALS;
-            self.lease.suspend((!self.awaits_ack).then_some(report_due));
+    pub(crate) fn follow_return(&mut self, env: &Env, isolation: &IsolationMonitor) {
+        if !self.awaits_ack {
+            return;
         }
+        self.awaits_ack = env.protocol.is_absent();
+        self.returned = self.returned.map(|_| env.now);
+        let leads_from = if self.awaits_ack {
+            isolation.isolation(env.now).map(|_| env.now)
+        } else {
+            Some(env.now + self.interval * REPORT_INTERVALS)
+        };
+        self.lease.suspend(leads_from);
     }
 
     pub(super) fn record_sleep(&mut self, lasted: Duration, now: Instant) {

@@ -8,6 +8,7 @@ use swim_node::stored::{Change, Place, Standing, Stored};
 use swim_node::swim_core::{EventKind, MemberState, Reason};
 use swim_node::{Config, Event, NodeCore};
 
+use crate::network::{NoFaults, Packet};
 use crate::support::{Cluster, SECOND, addr, config, stream_source};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -387,6 +388,30 @@ fn last_survivor_takes_a_newcomer() {
     (1..SIZE).for_each(|host| _ = cluster.take(host));
     cluster.run(LONG);
     assert_eq!(first_list_of_newcomer(&mut cluster), ["n0", "newcomer"]);
+}
+
+#[test]
+fn resumed_survivor_leads_only_while_isolated() {
+    let mut cluster = running(|number| {
+        let mut config = member(number);
+        config.tolerate_pause = Some(2 * MINUTE);
+        config
+    });
+    let is_datagram = |it: &&Packet| it.1.to == addr(0) && it.1.stream.is_none();
+    let stray = cluster.sent.iter().rfind(is_datagram).unwrap().clone();
+    cluster.pause(|others| {
+        (1..SIZE).for_each(|host| _ = others.take(host));
+        others.run(5 * MINUTE);
+    });
+    let leads = |cluster: &Cluster| cluster.nodes[0].members().is_leader(SECOND, 1);
+    // A datagram ends the silence, but does not show that the members still accept this node.
+    for round in 0..2 {
+        cluster.deliver(stray.clone(), &mut NoFaults);
+        cluster.run(3 * SECOND);
+        assert!(!leads(&cluster), "round {round}");
+        cluster.run(20 * SECOND);
+        assert!(cluster.nodes[0].members().is_isolated() && leads(&cluster), "round {round}");
+    }
 }
 
 #[test]
