@@ -2,6 +2,7 @@
 
 use crate::error::NoAnswer;
 use crate::join::seed_addresses::FALLBACK_DELAY;
+use crate::join::seeds::after_join::*;
 use crate::join::seeds::schedule::*;
 use crate::join::seeds::*;
 use crate::transport::FailureKind;
@@ -401,6 +402,26 @@ fn joined_node_asks_only_unknown_seeds() {
         "no address is left to ask"
     );
     assert!(join.start_attempt().is_empty());
+}
+
+#[test]
+fn successors_cause_few_lookups_and_requests() {
+    let now = Instant::now();
+    let mut join = seed_join(now);
+    let seeds = [2, 3, 4, 5, 6];
+    join.handle_lookup(found(&seeds), true, true, nobody, now);
+    join.follow_attempts(None, false, now);
+    join.handle_successor(now);
+    assert_eq!(next_lookup(&mut join), now);
+    assert!(join.handle_lookup(found(&seeds), true, false, |_| true, now));
+    assert_eq!(join.start_attempt().len(), SEEDS_AFTER_SUCCESSOR);
+    join.follow_attempts(None, false, now);
+
+    let usual = join.next_timeout();
+    join.handle_successor(now + LOOKUP_ALONE / 2);
+    assert_eq!(join.next_timeout(), usual);
+    join.handle_successor(now + LOOKUP_ALONE);
+    assert_eq!(join.next_timeout(), Some(now + LOOKUP_ALONE));
 }
 
 #[test]

@@ -1,0 +1,123 @@
+//! Goes on asking the seeds after the join, because one may be in another part of the cluster.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use super::schedule::LOOKUP_ALONE;
+use super::{Progress, SeedJoin};
+
+/// Maximum remembered addresses that answered although no member has them.
+pub(super) const MAX_ANSWERED: usize = 256;
+/// About the number of members that ask such an address again at a lookup. Another cluster may be
+/// behind a load balancer. Each answer has all members, so a large cluster must not ask more often.
+const ASKING_MEMBERS: u64 = 8;
+/// Number of seeds that are asked although they seem to be members, which may have successors.
+pub(super) const SEEDS_AFTER_SUCCESSOR: usize = 3;
+
+impl SeedJoin {
+    /// Returns the addresses of the last lookup behind which another cluster may be.
+    pub(super) fn choose_unknown_seeds(
+        &mut self,
+        is_alone: bool,
+        is_member: impl Fn(&SocketAddr) -> bool,
+        now: Instant,
+    ) -> Vec<SocketAddr> {
+        let mut addresses = self.addresses.all();
+        if is_alone {
+            // This node has lost its members, and others may have their addresses by now. So it
+            // asks all addresses.
+            self.warn_about_single_node(now);
+        } else if self.has_recent_successor(now) {
+            // A new agent has taken a member's address, so the seeds may be new agents too.
+            addresses.truncate(SEEDS_AFTER_SUCCESSOR);
+        } else {
+            self.next_warning = None;
+            self.remove_known(&mut addresses, is_member);
+        }
+        addresses
+    }
+
+    /// Removes the addresses of members. Also removes those that have answered before, such as a
+    /// load balancer's, except on about [`ASKING_MEMBERS`] random nodes of the cluster.
+    fn remove_known(&mut self, all: &mut Vec<SocketAddr>, is_member: impl Fn(&SocketAddr) -> bool) {
+        let asks_again = !self.answered.is_empty()
+            && self.random.word() % (self.live_members.max(1) as u64) < ASKING_MEMBERS;
+        all.retain(|at| !is_member(at) && (asks_again || !self.answered.contains(at)));
+    }
+
+    /// Starts to ask the seeds that are not members, because they may belong to another cluster.
+    /// That lasts until one answers, or until the next lookup. Returns true if the protocol must
+    /// get the addresses now, because they have changed or `asks_again` is set. Otherwise it
+    /// repeats its requests by itself, with growing pauses.
+    pub(super) fn ask_unknown_seeds(
+        &mut self,
+        addresses: Vec<SocketAddr>,
+        asks_again: bool,
+        now: Instant,
+    ) -> bool {
+        let was_merging = self.progress == Progress::Merging;
+        if addresses.is_empty() {
+            self.progress = Progress::Joined;
+            return was_merging;
+        }
+        if was_merging && self.addresses.has_targets(&addresses) && !asks_again {
+            return false;
+        }
+        log!(DEBUG, ?addresses, "asking seeds that are not members");
+        self.progress = Progress::Merging;
+        self.set_targets(addresses, now);
+        true
+    }
+
+    /// Looks up the seeds soon after this node has lost all members, because the seeds may have
+    /// other addresses by now. Returns to the usual `pause` when members are back. An outage can
+    /// concern all nodes at the same time, so both times are random.
+    pub(super) fn follow_isolation(&mut self, is_alone: bool, pause: Duration, now: Instant) {
+        if is_alone && !self.was_alone {
+            self.has_lost_all = true;
+            self.lookups.handle_loss(&mut self.random, now);
+        } else if !is_alone && self.has_lost_all {
+            self.has_lost_all = false;
+            self.lookups.handle_return(pause, &mut self.random, now);
+        }
+    }
+
+    /// Handles an unknown agent at a member's address. That may belong to another cluster by now,
+    /// so this node looks up its seeds, and joins through those. The ack may be forged, so it does
+    /// that at most once in [`LOOKUP_ALONE`].
+    pub(in crate::join) fn handle_successor(&mut self, now: Instant) {
+        if !self.has_recent_successor(now) {
+            self.successor = Some(now);
+            self.lookups.hasten(now);
+        }
+    }
+
+    fn has_recent_successor(&self, now: Instant) -> bool {
+        self.successor.is_some_and(|since| now < since + LOOKUP_ALONE)
+    }
+
+    /// Looks up the seeds soon if the member that left or died was one of them. It may return under
+    /// another name, which no attempt to reconnect accepts.
+    pub(crate) fn handle_gone_member(&mut self, address: SocketAddr, now: Instant) {
+        if self.has_address(&address) {
+            self.lookups.handle_loss(&mut self.random, now);
+        }
+    }
+
+    /// Remembers an address that answered although no member has it. Drops the oldest one if there
+    /// are too many.
+    pub(in crate::join) fn remember_answer(&mut self, from: SocketAddr, now: Instant) {
+        if !self.addresses.is_target(&from) {
+            return;
+        }
+        if self.answered.contains(&from) {
+            // The address may be a load balancer with round robin. Members that ask it in a fixed
+            // order would always get the same backends, so the next lookup gets a random time.
+            return self.lookups.advance_at_random(&mut self.random, now);
+        }
+        if self.answered.len() == MAX_ANSWERED {
+            self.answered.pop_front();
+        }
+        self.answered.push_back(from);
+    }
+}
