@@ -379,6 +379,30 @@ fn newcomer_of_returning_seed_gets_the_whole_list() {
 }
 
 #[test]
+fn rejection_by_another_seed_ends_no_join() {
+    let mut cluster = running(member);
+    cluster.pause(|others| others.run(LONG));
+    (1..SIZE).for_each(|host| _ = cluster.take(host));
+    let mut newcomer = later(SIZE, "newcomer", 0);
+    newcomer.seeds.push(addr(SIZE + 1).to_string());
+    cluster.nodes.push(NodeCore::new(newcomer, cluster.now).unwrap());
+    // The absent `n0` puts the join off before the other seed starts.
+    cluster.run(SECOND / 2);
+    let mut full = later(SIZE + 1, "full", 0);
+    (full.seeds, full.max_members) = (Vec::new(), 1);
+    cluster.nodes.push(NodeCore::new(full, cluster.now).unwrap());
+    for _ in 0..6_000 {
+        let newcomer = &cluster.nodes[SIZE];
+        if newcomer.is_ready() {
+            return;
+        }
+        assert!(newcomer.is_joining() && !newcomer.status(cluster.now).joined);
+        cluster.run(SECOND / 100);
+    }
+    panic!("the newcomer does not join");
+}
+
+#[test]
 fn last_survivor_takes_a_newcomer() {
     let mut cluster = running(|number| {
         let mut config = member(number);
@@ -432,12 +456,13 @@ fn old_verdict_hides_no_suspect_from_a_newcomer() {
 }
 
 /// Pauses `n0` while new agents take the hosts of all others. Its seed's name leads to host 1
-/// before that, and to `seed` afterwards.
-fn resume_among_new_agents(seed: usize) -> Cluster {
+/// before that, and to `seed` afterwards. The `faster_seeds` are resolved before that name.
+fn resume_among_new_agents(seed: usize, faster_seeds: &[usize]) -> Cluster {
     let mut cluster = Cluster::unconnected((0..SIZE).map(|number| {
         let mut config = member(number);
         if number == 0 {
-            config.seeds = vec!["seed.example:7946".to_owned()];
+            config.seeds = faster_seeds.iter().map(|&it| addr(it).to_string()).collect();
+            config.seeds.push("seed.example:7946".to_owned());
         }
         config
     }));
@@ -453,14 +478,18 @@ fn resume_among_new_agents(seed: usize) -> Cluster {
 
 #[test]
 fn resumed_node_soon_joins_its_seeds_successor() {
-    let mut cluster = resume_among_new_agents(1);
-    cluster.run(4 * SECOND);
-    assert!(cluster.nodes[1].members().get("n0").is_some());
+    for faster_seeds in [&[][..], &[9]] {
+        let mut cluster = resume_among_new_agents(1, faster_seeds);
+        cluster.run(4 * SECOND);
+        assert!(cluster.nodes[1].members().get("n0").is_some(), "{faster_seeds:?}");
+    }
 }
 
 #[test]
 fn former_address_of_a_seed_merges_no_clusters() {
-    let mut cluster = resume_among_new_agents(SIZE);
-    cluster.run(2 * MINUTE);
-    assert!(cluster.nodes[1].members().get("n0").is_none());
+    for faster_seeds in [&[][..], &[9]] {
+        let mut cluster = resume_among_new_agents(SIZE, faster_seeds);
+        cluster.run(2 * MINUTE);
+        assert!(cluster.nodes[1].members().get("n0").is_none(), "{faster_seeds:?}");
+    }
 }

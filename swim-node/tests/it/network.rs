@@ -146,7 +146,12 @@ impl Cluster {
             if let Event::LookUp(seeds) = &event {
                 let address = |seed: &str| seed.parse().unwrap_or(self.named_seed);
                 let found = seeds.iter().map(|it| Lookup::new(it, Ok(vec![address(it)])));
-                node.handle_lookup(self.now, found.collect());
+                let mut found = Vec::from_iter(found);
+                // A driver passes on the first result at once.
+                if found.len() > 1 {
+                    node.handle_partial_lookup(self.now, vec![found.remove(0)]);
+                }
+                node.handle_lookup(self.now, found);
             }
             self.events.push((number, event));
         } else if let Some(transmit) = node.poll_transmit(&mut bytes) {

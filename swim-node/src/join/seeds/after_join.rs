@@ -18,6 +18,7 @@ impl SeedJoin {
     /// Returns the addresses of the last lookup behind which another cluster may be.
     pub(super) fn choose_unknown_seeds(
         &mut self,
+        is_whole_lookup: bool,
         is_alone: bool,
         is_member: impl Fn(&SocketAddr) -> bool,
         now: Instant,
@@ -27,8 +28,9 @@ impl SeedJoin {
             // This node has lost its members, and others may have their addresses by now. So it
             // asks all addresses.
             self.warn_about_single_node(now);
-        } else if self.has_recent_successor(now) {
-            // A new agent has taken a member's address, so the seeds may be new agents too.
+        } else if is_whole_lookup && self.has_recent_successor(now) {
+            // A new agent has taken a member's address, so the seeds may be new agents too. Until
+            // the lookup ends, a seed can still have its former address, in another cluster.
             addresses.truncate(SEEDS_AFTER_SUCCESSOR);
         } else {
             self.next_warning = None;
