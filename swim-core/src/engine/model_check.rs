@@ -166,7 +166,7 @@ impl<P: Profile> Engine<P> {
         updates.sort_unstable_by_key(|(priority, _)| *priority);
         for (priority, update) in updates {
             let rounds_waited = queue.round.wrapping_sub(update.since);
-            (update.member, priority.is_calm(), priority.sent()).hash(to);
+            (update.member, priority.can_wait(), priority.sent()).hash(to);
             (update.age, rounds_waited).hash(to);
         }
         // A time above one gossip interval has no further effect. The interval is longest if only

@@ -6,7 +6,7 @@
 use swim_core::{Member, MemberRecord, Options};
 use swim_wire::{Codec, ExtensionFrame};
 
-use crate::extension::{Extension, ExtensionId, INQUIRY, LINKS, REVISION};
+use crate::extension::{Extension, ExtensionId, LINKS, REVISION, UNLISTED};
 
 /// Maximum extensions of a node.
 const MAX_EXTENSIONS: usize = 8;
@@ -63,7 +63,8 @@ pub(crate) fn of(
     if ids.is_empty() {
         return Ok(announced);
     }
-    let built_in: &[_] = if has_links { &[LINKS, REVISION, INQUIRY] } else { &[REVISION, INQUIRY] };
+    let built_in: &[_] =
+        if has_links { &[LINKS, REVISION, UNLISTED] } else { &[REVISION, UNLISTED] };
     for &id in built_in {
         ids.push(id);
         announced = list(&ids, codec, options).unwrap_or(announced);

@@ -1,8 +1,9 @@
 //! Turns a failure into a leave, if a peer has evidence of that leave.
 //!
-//! A node that was cut off cannot distinguish a leave from a crash. So its [inquiry](super::inquiry)
-//! names the members that it lists as dead, or suspects since its return. A peer answers with the
-//! incarnation at which it saw the member leave, which compares like a tombstone.
+//! A node that was cut off cannot distinguish a leave from a crash. So its
+//! [questions](super::questions) name the members that it lists as dead, or suspects since its
+//! return. A peer answers with the incarnation at which it saw the member leave, which compares
+//! like a tombstone.
 //!
 //! A leave without an incarnation is a guess, or was stored by a release before 0.8.0. It is no
 //! evidence, and the member stays dead.

@@ -10,12 +10,12 @@
 //! A missing member also expires, without having failed.
 //!
 //! A member loses its entry when it is live again. No entry counts for a ring, and only a failed
-//! member for a quorum. [`wait`] decides when an awaited member is missing, and [`inquiry`] asks
+//! member for a quorum. [`wait`] decides when an awaited member is missing, and [`questions`] asks
 //! other members for the other steps that this node has not seen. Only [`missed_leaves`] can turn a
 //! failure into a leave.
 
-pub(crate) mod inquiry;
 mod missed_leaves;
+pub(crate) mod questions;
 pub(crate) mod removal;
 mod table;
 pub(crate) mod wait;
@@ -28,7 +28,7 @@ use swim_core::{EventKind, Incarnation, MemberEvent as ProtocolEvent, MemberStat
 
 use crate::access::Allowed;
 use crate::clock::NodeClock;
-use crate::diagnostics::status::Missing;
+use crate::diagnostics::status::Missing as Summary;
 use crate::stored::{Change, Place, Standing, Stored};
 use crate::view::member_view::MemberView;
 use crate::view::members::failed::FailedList;
@@ -132,7 +132,7 @@ impl Unlisted {
             self.put(name, Entry { address, fate, since, incarnation });
         }
         self.expire(self.started);
-        self.wait = Some(Wait::new(pause, &self.wanted(), self.started));
+        self.wait = Some(Wait::new(pause, &self.blocking_members(), self.started));
     }
 
     fn put(&mut self, name: &str, entry: Entry) {
@@ -374,17 +374,17 @@ impl Unlisted {
         names.into_iter().flatten().filter_map(|(_, name)| with_address(name)).collect()
     }
 
-    pub(crate) fn unseen(&self) -> Missing {
+    pub(crate) fn unseen(&self) -> Summary {
         self.summary(&[Fate::Awaited, Fate::Missing])
     }
 
     /// Returns the members for which the wait goes on.
-    pub(crate) fn awaited(&self) -> Missing {
-        if self.is_waiting() { self.wanted() } else { Missing::default() }
+    pub(crate) fn waiting_for(&self) -> Summary {
+        if self.is_waiting() { self.blocking_members() } else { Summary::default() }
     }
 
     /// Returns the members that keep a node without contact waiting.
-    fn wanted(&self) -> Missing {
+    fn blocking_members(&self) -> Summary {
         if self.has_awaited() {
             self.summary(&[Fate::Awaited])
         } else {
@@ -392,12 +392,12 @@ impl Unlisted {
         }
     }
 
-    fn summary(&self, states: &[Fate]) -> Missing {
-        let first = states.iter().flat_map(|it| self.table.oldest(*it).take(Missing::NAMED));
+    fn summary(&self, states: &[Fate]) -> Summary {
+        let first = states.iter().flat_map(|it| self.table.oldest(*it).take(Summary::NAMED));
         let mut names = Vec::from_iter(first.map(|(_, name)| name.to_string()));
         names.sort_unstable();
-        names.truncate(Missing::NAMED);
-        Missing { count: states.iter().map(|it| self.table.count(*it)).sum(), names }
+        names.truncate(Summary::NAMED);
+        Summary { count: states.iter().map(|it| self.table.count(*it)).sum(), names }
     }
 
     /// Returns the last address of a member that may come back: it has neither left nor was removed.

@@ -1,7 +1,7 @@
 //! The forced leave of an unlisted member.
 //!
 //! The protocol gossips only about members in its table. So each live member gets one datagram from
-//! here, and the [inquiry](super::inquiry) repairs a loss.
+//! here, and the [questions](super::questions) repair a loss.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::diagnostics::status::Missing;
+use crate::diagnostics::status::Missing as Summary;
 
 /// Shortest wait, whatever the pause is. A node that finds nobody is not ready until then.
 pub(crate) const MIN_WAIT: Duration = Duration::from_secs(10);
@@ -30,7 +30,7 @@ pub(super) struct Wait {
 }
 
 impl Wait {
-    pub(super) fn new(pause: Duration, members: &Missing, now: Instant) -> Self {
+    pub(super) fn new(pause: Duration, members: &Summary, now: Instant) -> Self {
         let has_members = members.count > 0;
         if has_members {
             log!(INFO, "this agent awaits the members from before its restart: {members}");
@@ -46,7 +46,7 @@ impl Wait {
     }
 
     /// Logs the end, with the members that were awaited in vain.
-    pub(super) fn log_end(&self, missing: &Missing, now: Instant) {
+    pub(super) fn log_end(&self, missing: &Summary, now: Instant) {
         let seconds = self.lasted(now).as_secs();
         if missing.count > 0 {
             log!(
@@ -117,7 +117,7 @@ mod tests {
         for (pause, ends) in
             [(0, [300, 10, 300, 101]), (30, [300, 33, 300, 131]), (600, [601, 603, 601, 701])]
         {
-            let mut wait = Wait::new(pause * SECOND, &Missing::default(), start);
+            let mut wait = Wait::new(pause * SECOND, &Summary::default(), start);
             let found =
                 [(false, 1), (true, 2), (false, 5), (true, 100)].map(|(is_in_touch, at)| {
                     wait.set_contact(is_in_touch, start + at * SECOND);
@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn own_standstill_is_no_part_of_the_pause() {
         let start = Instant::now();
-        let mut wait = Wait::new(30 * SECOND, &Missing::default(), start);
+        let mut wait = Wait::new(30 * SECOND, &Summary::default(), start);
         wait.set_contact(true, start);
         wait.skip(50 * SECOND, start + 60 * SECOND);
         assert_eq!(wait.next_timeout(), start + 80 * SECOND);

@@ -18,8 +18,8 @@ fn name(number: usize) -> String {
     format!("gone-{number:04}")
 }
 
-/// Returns the settings of a node that takes part in the inquiry.
-fn inquiring(number: usize) -> Config {
+/// Returns the settings of a node that asks and answers about unlisted members.
+fn with_questions(number: usize) -> Config {
     let mut config = config(number);
     // A node without any extension announces none.
     config.requests = true;
@@ -30,7 +30,7 @@ fn inquiring(number: usize) -> Config {
 
 /// Returns the settings of a node that has stored these members just before its restart.
 fn restarted(number: usize, members: impl IntoIterator<Item = (usize, Standing)>) -> Config {
-    let (mut config, mut stored) = (inquiring(number), Stored::default());
+    let (mut config, mut stored) = (with_questions(number), Stored::default());
     let now = config.started.duration_since(UNIX_EPOCH).unwrap().as_secs();
     for (member, standing) in members {
         let address = ([10, 1, 0, 1], 1 + member as u16).into();
@@ -66,7 +66,7 @@ fn restarted_peer_reports_only_a_later_leave() {
 
 #[test]
 fn expiry_on_a_peer_is_no_leave() {
-    let mut cluster = Cluster::new([restarted(0, [(0, Standing::Live)]), inquiring(1)]);
+    let mut cluster = Cluster::new([restarted(0, [(0, Standing::Live)]), with_questions(1)]);
     // The first asker misses the member when it expires, and the second still awaits it.
     for pause in [RETENTION - 60 * SECOND, 180 * SECOND] {
         cluster.run(pause);
@@ -122,7 +122,7 @@ fn question_of_many_datagrams_reaches_every_name() {
 
 #[test]
 fn removal_overrides_the_late_verdict_of_a_suspended_node() {
-    let mut cluster = Cluster::new((0..3).map(inquiring));
+    let mut cluster = Cluster::new((0..3).map(with_questions));
     cluster.run(10 * SECOND);
     let (_crashed, suspended) = (cluster.nodes.pop(), cluster.nodes.pop().unwrap());
     cluster.run(60 * SECOND);
@@ -139,17 +139,17 @@ fn removal_overrides_the_late_verdict_of_a_suspended_node() {
 
 #[test]
 fn removal_hides_no_failure_after_a_return() {
-    let mut cluster = Cluster::new((0..3).map(inquiring));
+    let mut cluster = Cluster::new((0..3).map(with_questions));
     cluster.nodes.pop();
     cluster.run(60 * SECOND);
     cluster.nodes[1].force_leave(cluster.now, &"n2".into(), false).unwrap();
     cluster.run(60 * SECOND);
     // A node of another cluster keeps the place of the one that is suspended.
-    let mut stand_in = inquiring(1);
+    let mut stand_in = with_questions(1);
     stand_in.cluster = "other".to_owned();
     let stand_in = NodeCore::new(stand_in, cluster.now).unwrap();
     let suspended = std::mem::replace(&mut cluster.nodes[1], stand_in);
-    let mut returned = inquiring(2);
+    let mut returned = with_questions(2);
     returned.started += 120 * SECOND;
     cluster.nodes.push(NodeCore::new(returned, cluster.now).unwrap());
     cluster.run(10 * SECOND);
@@ -163,7 +163,7 @@ fn removal_hides_no_failure_after_a_return() {
 
 #[test]
 fn late_removal_ends_the_attempts_to_reconnect() {
-    let mut cluster = Cluster::new((0..4).map(inquiring));
+    let mut cluster = Cluster::new((0..4).map(with_questions));
     cluster.nodes.truncate(2);
     cluster.run(60 * SECOND);
     assert!(cluster.nodes[0].members().get_failed("n2").is_some(), "its tombstone is reaped");
@@ -197,7 +197,7 @@ proptest! {
     fn no_frame_causes_a_panic(frames in prop::collection::vec(frames(), 20)) {
         use Standing::{Dead, Left, Live, Removed};
         let members = [Live, Live, Live, Live, Dead, Dead, Left, Removed].into_iter().enumerate();
-        let mut cluster = Cluster::new([restarted(0, members), inquiring(1)]);
+        let mut cluster = Cluster::new([restarted(0, members), with_questions(1)]);
         let counters = |cluster: &Cluster| cluster.nodes[0].status(cluster.now).counters;
         for frame in frames {
             let (mut packet, received) = (packet(&[]), counters(&cluster).frames_received);

@@ -14,7 +14,7 @@ const NODES: usize = 2;
 const NAMES: usize = 8;
 const MAX_STEPS: usize = 50;
 /// The extension on the wire.
-const INQUIRY: u32 = 3;
+const UNLISTED: u32 = 3;
 
 /// Restarts two nodes with stored members, and sends frames to each in the name of the other.
 ///
@@ -38,7 +38,7 @@ pub fn inquiry(bytes: &[u8]) {
 
 fn config(number: usize, source: &mut Source<'_>) -> Config {
     let (mut config, mut stored) = (network::config(number), Stored::default());
-    // A node without any extension does not announce the inquiry.
+    // A node without any extension does not announce these questions.
     config.requests = true;
     config.failed_retention = source.choose(&[3_600, 100, 0]) * SECOND;
     let standings = [Standing::Live, Standing::Dead, Standing::Left, Standing::Removed];
@@ -68,6 +68,6 @@ fn packet(source: &mut Source<'_>) -> BytesMut {
     damage(&mut frame, source);
     let (codec, mut packet) = (ProtobufCodec::new("swim").expect("a name"), BytesMut::new());
     codec.start(&mut packet);
-    codec.append_frame(ExtensionFrame::new(INQUIRY, "", &frame), &mut packet);
+    codec.append_frame(ExtensionFrame::new(UNLISTED, "", &frame), &mut packet);
     packet
 }

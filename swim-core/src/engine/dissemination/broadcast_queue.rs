@@ -30,23 +30,23 @@ pub(crate) struct Priority(u64);
 /// Parts of a priority, from the highest bit: whether the update can wait (1 bit), the weight of
 /// its transmissions (15 bits), and its queue number, counted down from the highest possible number
 /// (48 bits).
-const CALM: u64 = 1 << 63;
+const CAN_WAIT: u64 = 1 << 63;
 const SENT_SHIFT: u32 = 48;
 pub(crate) const MOST_SENT: u32 = (1 << 15) - 1;
 const LAST_QUEUED: u64 = (1 << SENT_SHIFT) - 1;
 
 impl Priority {
     #[inline]
-    pub(crate) fn new(calm: bool, sent: u32, queued: u64) -> Self {
+    pub(crate) fn new(can_wait: bool, sent: u32, queued: u64) -> Self {
         let sent = u64::from(sent.min(MOST_SENT)) << SENT_SHIFT;
-        let calm = if calm { CALM } else { 0 };
+        let can_wait = if can_wait { CAN_WAIT } else { 0 };
         let newest_first = LAST_QUEUED - (queued & LAST_QUEUED);
-        Self(calm | sent | newest_first)
+        Self(can_wait | sent | newest_first)
     }
 
     /// Returns true if the update can wait, unlike a refutation.
-    pub(crate) fn is_calm(self) -> bool {
-        self.0 & CALM != 0
+    pub(crate) fn can_wait(self) -> bool {
+        self.0 & CAN_WAIT != 0
     }
 
     /// The total weight of transmissions so far. One transmission weighs [`SENT`].
@@ -58,7 +58,7 @@ impl Priority {
     #[inline]
     pub(crate) fn after(self, more: u32) -> Self {
         let queued = LAST_QUEUED - (self.0 & LAST_QUEUED);
-        Self::new(self.is_calm(), self.sent() + more, queued)
+        Self::new(self.can_wait(), self.sent() + more, queued)
     }
 }
 
@@ -165,7 +165,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
             && record.state() == rumor.state
             && self.membership.forced_leaves.of(member) == rumor.removed();
         let Some((priority, mut entry)) = self.queued_update(member) else { return };
-        let is_refutation = !priority.is_calm();
+        let is_refutation = !priority.can_wait();
         if !is_same_update || is_refutation || entry.repeated_in == message {
             return;
         }

@@ -151,7 +151,7 @@ impl<P: Profile> Engine<P> {
         }
         let (priority, update) = queue.heap.at(0)?;
         let is_suspect = self.detection.suspicions.get(update.member).is_some();
-        let is_refutation = !priority.is_calm();
+        let is_refutation = !priority.can_wait();
         (is_suspect || is_refutation).then_some(update.member)
     }
 

@@ -302,7 +302,7 @@ impl<P: Profile> Engine<P> {
         self.membership.absence.phase = Phase::CatchingUp(round);
         let is_direct = self.cx.table.lives_at(member, source.address);
         // After an ack through a relay, only that relay is known to be reachable.
-        let peer = if is_direct { Some(member) } else { self.bridge(now) };
+        let peer = if is_direct { Some(member) } else { self.useful_relay(now) };
         if let Some(peer) = peer {
             self.request_unconfirmed(peer, out);
         }

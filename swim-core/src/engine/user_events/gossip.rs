@@ -266,20 +266,20 @@ impl<P: Profile> Engine<P> {
             let rounds =
                 (self.event_retransmit_weight() / SENT).div_ceil(self.cx.config.fanout as u32);
             self.user_events.queue.early_rounds = rounds;
-            self.send_to_bridge(now, stamp, out);
+            self.send_to_useful_relay(now, stamp, out);
         }
         self.arm_spread(now, out);
     }
 
     /// A node that has lately needed a relay may reach few members, so its gossip may be lost. This
     /// sends its own event to that relay too. The many rounds of a burst reach the relay anyway.
-    fn send_to_bridge<O: Output<P>>(&mut self, now: Time, stamp: Stamp, out: &mut O) {
+    fn send_to_useful_relay<O: Output<P>>(&mut self, now: Time, stamp: Stamp, out: &mut O) {
         if self.user_events.queue.len() <= FEW
-            && let Some(bridge) = self.bridge(now)
+            && let Some(relay) = self.useful_relay(now)
             && let Some(notice) = self.user_events.archive.notice(stamp)
         {
             let notice = gossiped(notice, self.max_gossiped_len());
-            self.transmit_notices(Dest::Member(bridge), NoticeMessage::Tell(&[notice]), out);
+            self.transmit_notices(Dest::Member(relay), NoticeMessage::Tell(&[notice]), out);
         }
     }
 

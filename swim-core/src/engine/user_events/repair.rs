@@ -153,9 +153,9 @@ impl<P: Profile> Engine<P> {
         let interval = self.cx.config.probe_interval;
         let refuted = self.membership.last_refutation;
         if self.detection.contacts.needs_relay(now, self.probe_interval())
-            && let Some(bridge) = self.bridge(now)
+            && let Some(relay) = self.useful_relay(now)
         {
-            self.compare_latest_events(now, bridge, out);
+            self.compare_latest_events(now, relay, out);
         } else if refuted != Time::ZERO && now.since(refuted) < interval * AFTER_REFUTATION {
             self.compare_latest_events(now, target, out);
         }

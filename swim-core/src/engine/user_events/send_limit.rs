@@ -30,16 +30,16 @@ const IDS: usize = 100;
 
 /// Decides which archived events other members may still need.
 #[derive(Clone, Copy)]
-pub(super) struct Need {
+pub(super) struct Retention {
     now: Time,
     gossip_interval: Duration,
     max_gossiped_len: usize,
 }
 
-impl Need {
+impl Retention {
     /// Returns true while an event is gossiped, or may still be on its way. A long one is needed
     /// for longer, because members fetch it.
-    pub(super) fn includes<B: Body>(self, arrived: Time, event: &ArchivedEvent<B>) -> bool {
+    pub(super) fn keeps<B: Body>(self, arrived: Time, event: &ArchivedEvent<B>) -> bool {
         let len = event.notice.as_ref().map_or(0, Notice::body_len);
         let intervals = if IDS + len > self.max_gossiped_len { FETCHED } else { ON_THE_WAY };
         event.queued.is_some() || self.now.since(arrived) < intervals * self.gossip_interval
@@ -47,19 +47,19 @@ impl Need {
 }
 
 impl<P: Profile> Engine<P> {
-    pub(super) fn need(&self, now: Time) -> Need {
+    pub(super) fn retention(&self, now: Time) -> Retention {
         // The events of a single-node cluster are needed by no other member.
         let has_others = self.cx.table.others() > 0;
         let gossip_interval =
             if has_others { self.cx.config.gossip_interval } else { Duration::ZERO };
-        Need { now, gossip_interval, max_gossiped_len: self.max_gossiped_len() }
+        Retention { now, gossip_interval, max_gossiped_len: self.max_gossiped_len() }
     }
 
     /// Returns true if an event of `len` bytes displaces none that other members may still need.
     pub(super) fn has_room(&self, now: Time, len: usize) -> bool {
-        let need = self.need(now);
+        let retention = self.retention(now);
         let mut displaced = self.user_events.archive.next_to_drop(self.room_for(len));
-        !displaced.any(|(arrived, event)| need.includes(arrived, event))
+        !displaced.any(|(arrived, event)| retention.keeps(arrived, event))
     }
 
     /// Returns true if an event of `len` bytes is fetched, because it does not fit into a datagram.

@@ -24,13 +24,13 @@ enum Phase {
 
 /// The silence of the other seeds since the start of this node.
 #[derive(Debug, Default)]
-pub(super) struct Silence {
+pub(super) struct SeedSilence {
     phase: Phase,
     /// The addresses of seeds that have refused or answered a request.
     responsive: BTreeSet<SocketAddr>,
 }
 
-impl Silence {
+impl SeedSilence {
     pub(super) fn handle_cluster_start(&mut self) {
         if self.phase == Phase::Starting {
             self.phase = Phase::Silent;

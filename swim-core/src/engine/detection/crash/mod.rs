@@ -45,7 +45,7 @@ const PROBES_IN_DOUBT: u8 = 4;
 /// old to confirm.
 const MAX_REPROBES: u8 = 8;
 /// Time for which a sign counts. The verdict needs a second of it, unless this node is overloaded.
-const SIGN_LIFETIME: Duration = Duration::from_secs(30);
+const CLOSE_LIFETIME: Duration = Duration::from_secs(30);
 
 /// The process that has shown itself at the address of a member, while its crash is checked.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +62,7 @@ enum Occupant {
 #[derive(Debug, Default, Clone, Copy)]
 struct Evidence {
     /// When the member's host closed the *watch*, which is the idle connection to it.
-    sign: Option<Time>,
+    closed_at: Option<Time>,
     is_refused: bool,
     occupant: Occupant,
     /// Number of failed probes since the sign.
@@ -82,13 +82,14 @@ pub(crate) struct Crashes {
 }
 
 impl Crashes {
-    pub(crate) fn has_sign(&self, now: Time, member: MemberIdx) -> bool {
-        self.sign(now, member).is_some()
+    /// Returns true if there is a sign of a crash: the member's host has lately closed its watch.
+    pub(crate) fn has_closed_watch(&self, now: Time, member: MemberIdx) -> bool {
+        self.watch_closed_at(now, member).is_some()
     }
 
     /// Returns when the watch of a member was closed, if that still counts.
-    pub(super) fn sign(&self, now: Time, member: MemberIdx) -> Option<Time> {
-        self.evidence.get(&member)?.sign.filter(|&at| now.since(at) < SIGN_LIFETIME)
+    pub(super) fn watch_closed_at(&self, now: Time, member: MemberIdx) -> Option<Time> {
+        self.evidence.get(&member)?.closed_at.filter(|&at| now.since(at) < CLOSE_LIFETIME)
     }
 
     pub(super) fn is_against(&self, member: MemberIdx) -> bool {
@@ -120,7 +121,7 @@ impl Crashes {
         }
         // A firewall refuses too, whether it is this node's or the member's.
         let rules_out_firewall = self.has_connected && !self.firewalled.contains(&member);
-        rules_out_firewall || self.has_sign(now, member)
+        rules_out_firewall || self.has_closed_watch(now, member)
     }
 
     /// Returns true once the driver has reported an accepted stream. Some drivers never do.
@@ -140,7 +141,7 @@ impl Crashes {
     }
 
     fn record_close(&mut self, now: Time, member: MemberIdx) {
-        self.evidence.entry(member).or_default().sign = Some(now);
+        self.evidence.entry(member).or_default().closed_at = Some(now);
     }
 
     pub(super) fn record_successor(&mut self, member: MemberIdx) {
@@ -176,11 +177,11 @@ impl Crashes {
     #[inline]
     pub(super) fn record_answer(&mut self, probe: &Probe) {
         let Some(evidence) = self.evidence.get(&probe.member) else { return };
-        let started_after_sign = evidence.sign.is_none_or(|at| at <= probe.pings.first());
+        let started_after_close = evidence.closed_at.is_none_or(|at| at <= probe.pings.first());
         let is_disproved = self.record_packet(probe.member);
         // No refusal has come yet. The answer to a ping from after the sign still shows that the
         // member runs.
-        if !is_disproved && started_after_sign {
+        if !is_disproved && started_after_close {
             self.evidence.remove(&probe.member);
         }
     }
@@ -199,7 +200,7 @@ impl Crashes {
     /// Counts a failed probe. Returns true if it confirms a crash: there is a sign, and the host
     /// has refused this node and a relay, if there was one to ask.
     pub(super) fn count_failure(&mut self, now: Time, probe: &Probe) -> bool {
-        if !self.has_sign(now, probe.member) {
+        if !self.has_closed_watch(now, probe.member) {
             return false;
         }
         let failed = &mut self.evidence.entry(probe.member).or_default().failed_probes;
@@ -213,7 +214,7 @@ impl Crashes {
 
     /// Returns true if a further probe may confirm a sign.
     pub(super) fn needs_reprobe(&self, now: Time, member: MemberIdx) -> bool {
-        self.has_sign(now, member) && self.evidence[&member].failed_probes <= MAX_REPROBES
+        self.has_closed_watch(now, member) && self.evidence[&member].failed_probes <= MAX_REPROBES
     }
 }
 
@@ -264,7 +265,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         // Without a sign, an early probe shows a firewall, or starts the tolerated pause sooner.
         let is_alive = self.cx.table.state(member) == Some(MemberState::Alive);
         let wants_early_probe = is_alive && crashes.can_refuse(now, member);
-        let needs_probe = crashes.has_sign(now, member) || wants_early_probe;
+        let needs_probe = crashes.has_closed_watch(now, member) || wants_early_probe;
         needs_probe && !self.detection.probes.is_open(member) && self.cx.budget.take_check()
     }
 
@@ -292,7 +293,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 probe.stream.is_refused = true;
                 // If another member has reported the crash, it has asked relays already.
                 let is_reported = self.suspector().confirm_report(now, member);
-                if !is_reported && self.detection.crashes.has_sign(now, member) {
+                if !is_reported && self.detection.crashes.has_closed_watch(now, member) {
                     self.probe_indirectly(now, place, room);
                 }
             }

@@ -39,9 +39,9 @@ impl<P: Profile> Engine<P> {
             return self.detection.relays.target_of_stream_request(seq);
         };
         let probe = &self.detection.probes[place];
-        let sign = self.detection.crashes.sign(now, probe.member);
-        let started_after_sign = sign.is_none_or(|at| at <= probe.pings.first());
-        started_after_sign.then_some(probe.member)
+        let closed_at = self.detection.crashes.watch_closed_at(now, probe.member);
+        let started_after_close = closed_at.is_none_or(|at| at <= probe.pings.first());
+        started_after_close.then_some(probe.member)
     }
 
     /// Handles another name in a fresh answer from the address of a member. While the member's
@@ -97,7 +97,7 @@ impl<P: Profile> Engine<P> {
     /// Returns true if the member's host has closed an idle connection: that of this node, of a
     /// member that has reported the crash, or of one that asks this node as a relay.
     fn is_checking_crash(&self, now: Time, member: MemberIdx) -> bool {
-        self.detection.crashes.has_sign(now, member)
+        self.detection.crashes.has_closed_watch(now, member)
             || self.detection.suspicions.crashed.contains(&member)
             || self.detection.relays.has_stream_request(member)
     }

@@ -192,7 +192,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let probe = &mut self.detection.probes[place];
         let (member, seq, stream_seq) = (probe.member, probe.seq, probe.stream_seq());
         probe.cancel_timers(&mut self.cx.deadlines);
-        let shows_crash = probe.stream.is_refused && self.detection.crashes.has_sign(now, member);
+        let shows_crash =
+            probe.stream.is_refused && self.detection.crashes.has_closed_watch(now, member);
         let request = if shows_crash { Seq::TryStream(seq) } else { Seq::Probe(seq) };
         let relays = self.pick_relays(now, member, shows_crash);
         for &relay in relays.iter() {

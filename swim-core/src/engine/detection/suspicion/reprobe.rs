@@ -158,7 +158,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if is_direct && !is_old_stream_ack {
             self.cx.table.record_path(member, is_stream_seq(seq));
         }
-        if !self.detection.crashes.has_sign(now, member) {
+        if !self.detection.crashes.has_closed_watch(now, member) {
             // The member is slow, so an open probe would time out too, and start a new suspicion.
             self.detection.probes.close_of(member, &mut self.cx.deadlines);
         }

@@ -1,7 +1,7 @@
 //! Hosts that are gone disappear from the answers, and later from `swim members` and `swim info`.
 
 use super::agent::Agent;
-use super::table::{DETECTION_TIME, EXCHANGE_TIME, INQUIRY_TIME, JOIN_TIME, SLACK, Situation};
+use super::table::{DETECTION_TIME, EXCHANGE_TIME, JOIN_TIME, QUESTION_TIME, SLACK, Situation};
 use crate::life::history::{Name, Question, Sample};
 use crate::life::plan::SleepKind;
 use crate::plan::{Member, Millis};
@@ -125,7 +125,7 @@ fn has_peer_seen_leave(agent: Agent<'_>, member: Member) -> bool {
     };
     let was_live = agent.former().is_some_and(|it| it.list().live.contains(&member));
     let was_awaited = was_live && left < start && !agent.has_met(member);
-    let needed = agent.plan.dead_retention + INQUIRY_TIME;
+    let needed = agent.plan.dead_retention + QUESTION_TIME;
     was_awaited && has_asked(agent.at(start + JOIN_TIME), JOIN_TIME - SLACK)
         || agent.time_with(|it| it.dead.contains(&member)) > Some(needed)
             && has_asked(agent, needed)

@@ -13,7 +13,7 @@ pub(super) const EXCHANGE_TIME: Millis = 15 * SECOND;
 /// Allowance for probes and suspicion, in addition to the tolerated pause.
 pub(super) const DETECTION_TIME: Millis = 30 * SECOND;
 /// Allowance for finding the one peer that knows of a leave. An agent asks a peer every 10 s.
-pub(super) const INQUIRY_TIME: Millis = 120 * SECOND;
+pub(super) const QUESTION_TIME: Millis = 120 * SECOND;
 /// Time without acks after which an agent may be absent. Each period with an ack earns two.
 pub(super) const ABSENCE_TIME: Millis = 30 * SECOND - SLACK;
 /// Time in which an agent notices that two members reject it.

@@ -20,7 +20,7 @@ use swim_core::{MemberId, MemberState};
 
 use super::{Fate, missed_leaves};
 use crate::event::MemberEvent;
-use crate::extension::{Context, Extension, ExtensionId, INQUIRY, Need};
+use crate::extension::{Context, Extension, ExtensionId, Need, UNLISTED};
 use crate::view::member_view::MemberView;
 
 const QUESTION: u8 = 0;
@@ -41,7 +41,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
 /// The questions of this node, and its answers to those of others.
 #[derive(Default)]
-pub(crate) struct Inquiry {
+pub(crate) struct Questions {
     next_question: Option<Instant>,
     /// The last name in the last question, unless that has reached the end of the table.
     asked_until: String,
@@ -177,14 +177,14 @@ fn ask_about_listed(cx: &mut Context<'_>, peer: &MemberId) {
     }
 }
 
-impl Inquiry {
+impl Questions {
     /// Asks a peer about the unlisted members that fit into one question. The next question
     /// continues after the last name of this one.
     fn ask(&mut self, cx: &mut Context<'_>, peer: &MemberId) {
         let is_urgent = cx.unlisted().has_awaited();
         let room = cx.max_datagram_frame();
         // While members are awaited, the question names only those.
-        let is_wanted = |fate| match fate {
+        let is_asked = |fate| match fate {
             Fate::Awaited => true,
             Fate::Missing | Fate::Failed => !is_urgent,
             Fate::Expired | Fate::Left | Fate::Removed => false,
@@ -193,7 +193,7 @@ impl Inquiry {
         let mut last = "";
         let mut is_complete = true;
         let entries = cx.unlisted().table.after(&self.asked_until);
-        for (name, entry) in entries.filter(|(_, entry)| is_wanted(entry.fate)) {
+        for (name, entry) in entries.filter(|(_, entry)| is_asked(entry.fate)) {
             // After an outage, this node's verdict may be later than the member's removal. So the
             // age counts from the member's last return, and not from its death.
             let returned = cx.unlisted().failed.get(name).and_then(MemberView::last_return);
@@ -260,9 +260,9 @@ impl Inquiry {
     }
 }
 
-impl Extension for Inquiry {
+impl Extension for Questions {
     fn id(&self) -> ExtensionId {
-        INQUIRY
+        UNLISTED
     }
 
     fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
