@@ -88,16 +88,18 @@ impl Allowed {
     ///
     /// # Errors
     /// Returns the reason as text if none is allowed.
-    pub(crate) fn of(&self, found: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
+    pub(crate) fn keep_allowed(&self, found: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
         let (inside, outside): (Vec<_>, Vec<_>) = found.into_iter().partition(|at| self.has(at));
         match outside.first() {
-            Some(first) if inside.is_empty() => Err(format!("{first} is {}", self.outside())),
+            Some(first) if inside.is_empty() => {
+                Err(format!("{first} is {}", self.describe_outside()))
+            }
             _ => Ok(inside),
         }
     }
 
     /// Describes an address that is not allowed, for error messages.
-    pub(crate) fn outside(&self) -> String {
+    pub(crate) fn describe_outside(&self) -> String {
         let all: Vec<_> = self.0.iter().map(Subnet::to_string).collect();
         format!("outside of the networks that this agent allows, {}; see `allow`", all.join(", "))
     }
@@ -252,14 +254,14 @@ mod tests {
         let at = |ip: &str| SocketAddr::new(ip.parse().unwrap(), 7946);
         let allowed = Allowed::new(&[subnet("10.0.0.0/8"), subnet("fd00::/8")]);
         let both = vec![at("10.0.0.1"), at("192.0.2.1")];
-        assert_eq!(allowed.of(both.clone()), Ok(vec![at("10.0.0.1")]));
-        let error = allowed.of(both[1..].to_vec()).unwrap_err();
+        assert_eq!(allowed.keep_allowed(both.clone()), Ok(vec![at("10.0.0.1")]));
+        let error = allowed.keep_allowed(both[1..].to_vec()).unwrap_err();
         assert_eq!(
             error,
             "192.0.2.1:7946 is outside of the networks that this agent allows, 10.0.0.0/8, \
              fd00::/8; see `allow`"
         );
-        assert_eq!(allowed.of(Vec::new()), Ok(Vec::new()));
-        assert_eq!(Allowed::default().of(both.clone()), Ok(both));
+        assert_eq!(allowed.keep_allowed(Vec::new()), Ok(Vec::new()));
+        assert_eq!(Allowed::default().keep_allowed(both.clone()), Ok(both));
     }
 }

@@ -15,7 +15,7 @@ pub enum JoinError {
     #[error("no address to join through")]
     NoAddress,
     /// No address answered in time.
-    #[error("no answer to the join: {}", listed(.0))]
+    #[error("no answer to the join: {}", describe_seeds(.0))]
     Unanswered(Vec<Unanswered>),
     /// The node has left the cluster or is leaving it.
     #[error("the node is leaving its cluster")]
@@ -76,7 +76,7 @@ impl fmt::Display for Unanswered {
     }
 }
 
-fn listed(seeds: &[Unanswered]) -> String {
+fn describe_seeds(seeds: &[Unanswered]) -> String {
     let seeds: Vec<_> = seeds.iter().map(|it| format!("{} ({})", it.address, it.why)).collect();
     seeds.join("; ")
 }

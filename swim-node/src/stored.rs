@@ -107,7 +107,7 @@ impl Place {
 
     /// Returns the time of the last change on both clocks. A clock that was set back since does not
     /// make it lie in the future. A mark without a time counts as new.
-    pub(crate) fn changed(&self, clock: &NodeClock) -> (Instant, SystemTime) {
+    pub(crate) fn changed_at(&self, clock: &NodeClock) -> (Instant, SystemTime) {
         let (now, system_now) = (clock.now(), clock.system_time());
         let since = self.missing_since.unwrap_or(self.since);
         let time = UNIX_EPOCH.checked_add(Duration::from_secs(since));

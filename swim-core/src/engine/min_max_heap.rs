@@ -63,7 +63,7 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
     }
 
     /// Frees the memory of an empty heap that has held at least `entries`.
-    pub(crate) fn give_back(&mut self, entries: usize) {
+    pub(crate) fn free_if_empty(&mut self, entries: usize) {
         if self.is_empty() && self.slots.len() >= entries {
             *self = Self { generation: self.generation, ..Self::default() };
         }
@@ -309,9 +309,9 @@ mod tests {
         let mut heap = Heap::default();
         let old = heap.push(1, 'a');
         heap.pop();
-        heap.give_back(2);
+        heap.free_if_empty(2);
         assert_eq!(heap.slots.len(), 1, "a small heap keeps its memory");
-        heap.give_back(1);
+        heap.free_if_empty(1);
         let new = heap.push(2, 'b');
         assert_eq!((heap.get(old), heap.remove(old)), (None, None));
         assert_eq!(heap.get(new), Some((2, 'b')));

@@ -69,7 +69,7 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Returns true if measured round trips affect what this node does.
-    fn measures(&self) -> bool {
+    fn uses_round_trips(&self) -> bool {
         self.cx.config.mechanisms.learned_timeout || self.cx.config.mechanisms.early_suspicion
     }
 
@@ -78,7 +78,7 @@ impl<P: Profile> Engine<P> {
             (member, record.incarnation, record.probed).hash(to);
             hash_text(&record.state(), to);
             self.cx.table.profile(member).content().hash(to);
-            if self.measures() {
+            if self.uses_round_trips() {
                 hash_text(&self.cx.table.measured(member), to);
             }
         }
@@ -95,7 +95,7 @@ impl<P: Profile> Engine<P> {
         let probes = &self.detection.probes;
         let messages = self.detection.receive_clock.messages();
         probes.last_seq.hash(to);
-        if self.measures() {
+        if self.uses_round_trips() {
             hash_text(&probes.typical, to);
             probes.late_acks.fingerprint(now).hash(to);
         }
@@ -115,14 +115,14 @@ impl<P: Profile> Engine<P> {
                 ProbePhase::Indirect { repetitions, .. } => (waited, repetitions).hash(to),
                 ProbePhase::Inquiry { max_pings, .. } => (waited, max_pings).hash(to),
             }
-            if self.measures() {
+            if self.uses_round_trips() {
                 pings.times().iter().for_each(|&sent| now.since(sent).hash(to));
             }
         }
         for relay in &self.detection.relays.open {
             (relay.seq, relay.target, relay.asker_seq, relay.nacked, relay.refused).hash(to);
             hash_text(&relay.asker, to);
-            if self.measures() {
+            if self.uses_round_trips() {
                 now.since(relay.sent).hash(to);
             }
         }

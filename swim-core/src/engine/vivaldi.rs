@@ -94,7 +94,7 @@ impl Coordinates {
 
     /// Updates this node's coordinate from a measured round trip and the coordinate in the ack. If
     /// the ack has none, the member's latest coordinate is used.
-    pub(crate) fn locate<P: Profile>(
+    pub(crate) fn update_own<P: Profile>(
         &mut self,
         cx: &mut Context<P>,
         member: MemberIdx,

@@ -210,7 +210,7 @@ impl Builder {
             protocol.engine.join_by_stream();
         }
         if let Some(origin) = unix_time {
-            protocol.engine.follow_schedule(origin);
+            protocol.engine.use_shared_schedule(origin);
         }
         Ok(protocol)
     }

@@ -40,7 +40,7 @@ pub enum ExtensionError {
 
 /// Returns the metadata value that announces this node's extensions. Fails if the user's own cannot
 /// run. An optional or built-in one is left out if the codec or the metadata does not allow it.
-pub(crate) fn of(
+pub(crate) fn metadata_value(
     extensions: &[Box<dyn Extension>],
     optional: impl IntoIterator<Item = ExtensionId>,
     has_links: bool,

@@ -76,7 +76,7 @@ impl Peers {
     }
 
     /// Adds or removes a member that has changed.
-    pub(super) fn follow(&mut self, env: &Env, name: &str) {
+    pub(super) fn update_member(&mut self, env: &Env, name: &str) {
         if self.sorted.get().is_none() && self.counted.get().is_none() {
             return;
         }

@@ -189,7 +189,7 @@ impl Namesakes {
             // Only a packet of the newcomer itself shows that it runs. An update that merely
             // mentions it may be left over from this node's last run, and must be refuted.
             let is_running = role != Role::Mentioned;
-            return if is_running { self.report_own(env, newcomer) } else { Presence::Absent };
+            return if is_running { self.report_own_name(env, newcomer) } else { Presence::Absent };
         }
         if let Some(check) = self.checks.get(&address).filter(|check| check.is_valid(now)) {
             return check.presence(now);
@@ -213,7 +213,7 @@ impl Namesakes {
     }
 
     /// Reports a newcomer with this node's own name, at most once in [`ANSWER_VALIDITY`].
-    fn report_own(&mut self, env: &mut Env, newcomer: SocketAddr) -> Presence {
+    fn report_own_name(&mut self, env: &mut Env, newcomer: SocketAddr) -> Presence {
         if self.own_reported.is_none_or(|(_, at)| env.now.duration_since(at) >= ANSWER_VALIDITY) {
             self.own_reported = Some((newcomer, env.now));
             let name = env.own_name().to_owned();

@@ -179,7 +179,7 @@ impl<S, T> StreamQueue<S, T> {
     pub fn add(&mut self, stream: S, from: SocketAddr, now: Instant) -> bool {
         if !self.allowed.has(&from) {
             if self.log.take_line(from.ip(), now) {
-                let outside = self.allowed.outside();
+                let outside = self.allowed.describe_outside();
                 log!(WARN, %from, setting = "allow", "join refused: its address is {outside}");
             }
             return false;

@@ -59,7 +59,7 @@ pub(crate) struct StreamSenders {
 }
 
 /// Returns the tickets, digests and cookies in a packet, each with a name. All travel as acks.
-fn numbers<'a>(messages: &'a Messages<'_>) -> impl Iterator<Item = (u64, &'a str)> {
+fn named_numbers<'a>(messages: &'a Messages<'_>) -> impl Iterator<Item = (u64, &'a str)> {
     messages.iter().filter_map(|message| match Kind::read(message) {
         Kind::Ack(Seq::Cookie(number), name) => Some((number, name)),
         _ => None,
@@ -76,7 +76,7 @@ pub(super) fn ticket_in<'e>(
     env: &'e Env,
     messages: &Messages<'_>,
 ) -> Option<(u64, &'e MemberRecord)> {
-    let (ticket, name) = numbers(messages).next()?;
+    let (ticket, name) = named_numbers(messages).next()?;
     let member = env.protocol.record(name)?;
     (member.state.is_live() && name != env.own_name()).then_some((ticket, member))
 }
@@ -128,7 +128,7 @@ impl StreamSenders {
     /// Handles the answer to [`ask`](Self::ask), which is two acks: the digest, and the cookie of
     /// the question. Stores the digest if the cookie is right.
     pub(crate) fn handle_answer(&mut self, env: &Env, messages: &Messages<'_>) {
-        let mut numbers = numbers(messages);
+        let mut numbers = named_numbers(messages);
         let Some((digest, _)) = numbers.next() else { return };
         let Some((cookie, name)) = numbers.next() else { return };
         let Some(sender) = self.senders.get_mut(&MemberId::from(name)) else { return };

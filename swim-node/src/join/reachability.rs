@@ -329,7 +329,7 @@ impl ReachabilityQuestion {
             }
             Reachability::Unreached(reason) => {
                 let unreached = Unreached { member: from, advertise_addr, listed_addr, reason };
-                return self.handle_no(env, unreached);
+                return self.handle_negative_answer(env, unreached);
             }
         }
         None
@@ -352,7 +352,7 @@ impl ReachabilityQuestion {
     }
 
     /// Handles a "no". Returns its description if the join has failed because of it.
-    fn handle_no(&mut self, env: &mut Env, unreached: Unreached) -> Option<String> {
+    fn handle_negative_answer(&mut self, env: &mut Env, unreached: Unreached) -> Option<String> {
         let Unreached { member, reason, .. } = unreached;
         let why = unreached.describe("it");
         let mut next = None;

@@ -55,12 +55,12 @@ impl OutboundLinks {
     pub(crate) fn has_room(&self, to: &MemberId, extension: u32, len: usize, now: Instant) -> bool {
         match self.senders.get(to) {
             Some(sender) => sender.queue.has_room(LaneId::of(extension, len)),
-            None => self.senders.len() < self.limits.links || self.victim(now).is_some(),
+            None => self.senders.len() < self.limits.links || self.link_to_evict(now).is_some(),
         }
     }
 
     /// Returns the member of the link that was idle longest, or else of the one stuck longest.
-    fn victim(&self, now: Instant) -> Option<&MemberId> {
+    fn link_to_evict(&self, now: Instant) -> Option<&MemberId> {
         let rank = |sender: &Sender| (!sender.queue.is_empty(), sender.last_progress);
         let (member, sender) = self.senders.iter().min_by_key(|(_, sender)| rank(sender))?;
         (sender.queue.is_empty() || now - sender.last_progress >= STUCK).then_some(member)
@@ -77,7 +77,7 @@ impl OutboundLinks {
     ) {
         if self.senders.len() >= self.limits.links
             && !self.senders.contains_key(to)
-            && let Some(victim) = self.victim(now).cloned()
+            && let Some(victim) = self.link_to_evict(now).cloned()
         {
             self.remove(&victim);
         }
@@ -87,11 +87,11 @@ impl OutboundLinks {
             sender.last_progress = now;
         }
         sender.queue.push(extension, frame, tracker);
-        self.wake(to.clone());
+        self.note_change(to.clone());
     }
 
     /// Notes that the packets or the timeouts of a link have changed.
-    fn wake(&mut self, member: MemberId) {
+    fn note_change(&mut self, member: MemberId) {
         let due = self.senders.get(&member).map(|it| it.next_timeout());
         self.next_timeout = self.next_timeout.into_iter().chain(due).min();
         if self.ready.back() != Some(&member) {
@@ -160,7 +160,7 @@ impl OutboundLinks {
         let Some((member, sender)) = self.find(id) else { return };
         let member = member.clone();
         if sender.acknowledge(packets, now) {
-            self.wake(member);
+            self.note_change(member);
         } else {
             self.disconnect(id, now);
         }
@@ -174,7 +174,7 @@ impl OutboundLinks {
         if has_frames {
             sender.disconnect(now);
             self.closed.push(id);
-            self.wake(member);
+            self.note_change(member);
         } else {
             self.remove(&member);
         }
@@ -194,7 +194,7 @@ impl OutboundLinks {
         if let Some(sender) = self.senders.get_mut(member).filter(|it| it.address != address) {
             sender.address = address;
             self.closed.extend(sender.disconnect(now));
-            self.wake(member.clone());
+            self.note_change(member.clone());
         }
     }
 

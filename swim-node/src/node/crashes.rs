@@ -75,7 +75,9 @@ impl NodeCore {
         let Some(watcher) = &mut self.watcher else { return };
         match watcher.handle_stream_end(&self.env, self.view.members(), id, stream, failure) {
             Some(StreamEnd::Refused) => self.report(stream.to, Connection::Refused),
-            Some(StreamEnd::ClosedBy(name)) => self.report_of(&name, stream.to, Connection::Closed),
+            Some(StreamEnd::ClosedBy(name)) => {
+                self.report_for_member(&name, stream.to, Connection::Closed);
+            }
             None => {}
         }
     }
@@ -93,8 +95,8 @@ impl NodeCore {
     /// its address. A pattern that matches the member fits both, and so shows nothing.
     fn report_certificate(&mut self, stream: &OpenStream, names: &[String]) {
         for name in names {
-            self.report_of(name, stream.to, Connection::Received);
-            self.report_of(name, stream.to, Connection::Accepted);
+            self.report_for_member(name, stream.to, Connection::Received);
+            self.report_for_member(name, stream.to, Connection::Accepted);
         }
         if stream.purpose == Purpose::PortProbe && !names.is_empty() {
             let env = &mut self.env;
@@ -134,9 +136,9 @@ impl NodeCore {
             && !self.outbox.streams.has_watch_port;
         for message in messages.iter() {
             let (Name::Sender(name) | Name::Author(name)) = rule(message).name else { continue };
-            self.report_of(name, packet.from, Connection::Received);
+            self.report_for_member(name, packet.from, Connection::Received);
             if is_acceptance {
-                self.report_of(name, packet.from, Connection::Accepted);
+                self.report_for_member(name, packet.from, Connection::Accepted);
             }
         }
     }
@@ -151,7 +153,7 @@ impl NodeCore {
     }
 
     /// Reports a result for the member `name`, if it lives at that address.
-    fn report_of(&mut self, name: &str, address: SocketAddr, connection: Connection) {
+    fn report_for_member(&mut self, name: &str, address: SocketAddr, connection: Connection) {
         if self.env.live_address(name) == Some(address) {
             self.env.actions.extend(self.env.protocol.handle_connection_of(name, connection));
         }

@@ -132,7 +132,7 @@ impl Outbox {
 
     /// Returns the bytes of a message in a packet, with the signatures that go along.
     fn len(&self, message: MessageRef<'_>) -> usize {
-        let signatures = self.signatures.of(message);
+        let signatures = self.signatures.needed_for(message);
         let codec = &self.codec;
         codec.encoded_len_ref(message) + signatures.map_or(0, |them| codec.encoded_len(&them))
     }
@@ -194,7 +194,7 @@ impl Outbox {
             self.open.by_stream = true;
             self.open.stream_requested = true;
         }
-        for leave in self.signatures.of_leaves(message) {
+        for leave in self.signatures.leave_messages(message) {
             self.append((&leave).into(), false);
         }
         self.append(message, false);

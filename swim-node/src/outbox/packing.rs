@@ -21,7 +21,7 @@ impl Outbox {
     /// Queues a message, and before it the signatures under the leaves that it reports.
     pub(super) fn queue_after_leaves(&mut self, to: SocketAddr, message: MessageRef<'_>) {
         if self.signatures.has_leaves() {
-            for leave in self.signatures.of_leaves(message) {
+            for leave in self.signatures.leave_messages(message) {
                 self.queue(to, (&leave).into());
             }
         }
@@ -133,7 +133,7 @@ impl Outbox {
     /// it is urgent.
     #[inline(always)]
     fn encode(&mut self, message: MessageRef<'_>, again: bool) -> bool {
-        if let Some(signatures) = self.signatures.of(message) {
+        if let Some(signatures) = self.signatures.needed_for(message) {
             self.codec.append(&signatures, &mut self.open.packet);
         }
         self.encoded.append(&*self.codec, message, again, &mut self.open.packet);

@@ -18,8 +18,8 @@ impl Outbox {
         self.sign(message);
         match origin {
             Origin::Stream { from, answer } if *from == to => {
-                let signatures = self.signatures.of(message).into_iter();
-                for signatures in signatures.chain(self.signatures.of_leaves(message)) {
+                let signatures = self.signatures.needed_for(message).into_iter();
+                for signatures in signatures.chain(self.signatures.leave_messages(message)) {
                     answer.add(&*self.codec, (&signatures).into());
                 }
                 answer.add(&*self.codec, message);

@@ -155,7 +155,7 @@ impl Signatures {
 
     /// Returns the signatures that must go along with `message`.
     #[inline]
-    pub(crate) fn of(&self, message: MessageRef<'_>) -> Option<GossipMessage> {
+    pub(crate) fn needed_for(&self, message: MessageRef<'_>) -> Option<GossipMessage> {
         if self.by_subject.is_empty() { None } else { self.collect(message) }
     }
 
@@ -181,7 +181,7 @@ impl Signatures {
     /// Returns a message for each signed leave in `message`. Send them before it. They need not
     /// share its packet, because the receiver keeps them. A full view has too many leaves, and its
     /// receiver seldom needs them.
-    pub(crate) fn of_leaves(&mut self, message: MessageRef<'_>) -> Vec<GossipMessage> {
+    pub(crate) fn leave_messages(&mut self, message: MessageRef<'_>) -> Vec<GossipMessage> {
         if self.leaves.is_empty() || matches!(message, MessageRef::Sync { .. }) {
             return Vec::new();
         }

@@ -112,7 +112,7 @@ impl Unlisted {
         self.has_changed = true;
         self.epoch = stored.epoch;
         for (name, place) in &stored.members {
-            let (since, time) = place.changed(&self.clock);
+            let (since, time) = place.changed_at(&self.clock);
             let fate = match place.standing {
                 Standing::Live if !allowed.has(&place.address) => continue,
                 Standing::Live if place.is_missing_after(stored.former_epoch) => {
@@ -260,7 +260,7 @@ impl Unlisted {
 
     /// Ends the wait for the members from before the restart, once this node `is_ready` and either
     /// lacks none or has waited long enough. `is_in_touch` means that it reaches another member.
-    pub(crate) fn follow_start(&mut self, is_ready: bool, is_in_touch: bool, now: Instant) {
+    pub(crate) fn end_wait_if_over(&mut self, is_ready: bool, is_in_touch: bool, now: Instant) {
         self.joined = is_ready.then(|| self.joined.unwrap_or(now));
         // This node may have been cut off before its restart, and have given up the others in
         // error. So while it reaches nobody, it also waits for missing and failed members.

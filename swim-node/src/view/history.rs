@@ -59,7 +59,7 @@ impl History {
     }
 
     /// Returns the incidents of one member, the latest first.
-    pub(crate) fn of(&self, name: &str) -> Vec<Incident> {
+    pub(crate) fn incidents_of(&self, name: &str) -> Vec<Incident> {
         let numbers = self.by_name.get(name).into_iter().flatten().rev();
         numbers.filter_map(|number| self.incidents.get(number).cloned()).collect()
     }
@@ -144,7 +144,7 @@ mod tests {
         for number in 0..100 {
             history.push(failed("often".to_owned(), number));
         }
-        let kept = history.of("often");
+        let kept = history.incidents_of("often");
         assert_eq!(kept.len(), MAX_PER_MEMBER);
         assert_eq!(
             kept[0].time(),
@@ -155,8 +155,8 @@ mod tests {
             history.push(failed(format!("n{number}"), number));
             assert!(history.incidents.len() <= MAX_TOTAL);
         }
-        assert!(history.of("often").is_empty() && history.of("n0").is_empty());
+        assert!(history.incidents_of("often").is_empty() && history.incidents_of("n0").is_empty());
         assert_eq!(history.by_name.len(), MAX_TOTAL, "names without incidents are removed");
-        assert_eq!(history.of(&format!("n{MAX_TOTAL}")).len(), 1);
+        assert_eq!(history.incidents_of(&format!("n{MAX_TOTAL}")).len(), 1);
     }
 }

@@ -173,7 +173,7 @@ impl MemberView {
 
     /// Converts a stored member that is dead.
     pub(crate) fn dead(name: &str, place: &Place, clock: &NodeClock) -> Self {
-        let (changed, died) = place.changed(clock);
+        let (changed, died) = place.changed_at(clock);
         Self {
             name: name.into(),
             address: place.address,
@@ -190,7 +190,12 @@ impl MemberView {
 
     /// Follows a change of the record at the system time `time`. A member with a new term counts as
     /// live only from now on.
-    pub(super) fn follow(&mut self, member: &MemberRecord, has_new_term: bool, time: SystemTime) {
+    pub(super) fn apply_record(
+        &mut self,
+        member: &MemberRecord,
+        has_new_term: bool,
+        time: SystemTime,
+    ) {
         let has_restarted = has_restarted(self.incarnation, member.incarnation);
         self.presence.record_change(member.last_update, [self.state, member.state], has_restarted);
         if has_new_term {

@@ -100,7 +100,7 @@ impl OwnDeath {
     /// A last survivor gets no ack. It may lead while it is isolated, because it then counts only
     /// itself for the quorum.
     #[inline]
-    pub(crate) fn follow_return(&mut self, env: &Env, isolation: &IsolationMonitor) {
+    pub(crate) fn complete_return(&mut self, env: &Env, isolation: &IsolationMonitor) {
         if !self.awaits_ack {
             return;
         }

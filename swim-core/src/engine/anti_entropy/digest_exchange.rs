@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::view_hash::{BUCKETS, bucket_of, buckets_for};
 use crate::engine::Engine;
-use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin, own_last};
+use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin, own_updates_last};
 use crate::engine::message::{Dest, DigestRef, MemberIdx, Message, Rumor, Source, Update};
 use crate::engine::output::{Output, Profile, Reason};
 use crate::engine::timers::Timer;
@@ -215,7 +215,7 @@ impl<P: Profile> Engine<P> {
         let origin = UpdateOrigin { source: *source, reason: Reason::AntiEntropy, spread: true };
         let limit = self.membership.incarnation_limit.alive;
         let mut answer = Vec::new();
-        for update in own_last(self.cx.table.me, limit, updates) {
+        for update in own_updates_last(self.cx.table.me, limit, updates) {
             if self.is_reported_failure(&update.rumor) {
                 self.probe_reported(now, &origin, &update.rumor, out);
             } else if let Some(record) = self.merge_delta_update(now, &origin, update, out) {

@@ -3,7 +3,7 @@
 use crate::engine::Engine;
 use crate::engine::dissemination::piggyback::rumor_about;
 use crate::engine::membership::absence::question;
-use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin, own_last};
+use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin, own_updates_last};
 use crate::engine::membership::table::Record;
 use crate::engine::message::{Dest, MemberIdx, Message, Rumor, Source, Update};
 use crate::engine::output::{Output, Profile, Reason};
@@ -49,7 +49,7 @@ impl<P: Profile> Engine<P> {
         let mut up_to_date: Vec<MemberIdx> = Vec::with_capacity(updates.len());
         // The view may lack this node.
         self.cx.table.reserve(updates.len() + 1);
-        for update in own_last(self.cx.table.me, limit, updates) {
+        for update in own_updates_last(self.cx.table.me, limit, updates) {
             if self.merger(out).apply_record(now, &origin, update) != MergeOutcome::Outdated {
                 up_to_date.push(update.rumor.member);
             }

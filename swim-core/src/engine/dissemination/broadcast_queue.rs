@@ -163,7 +163,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         let Some(record) = self.cx.table.get(member) else { return };
         let is_same_update = record.incarnation == rumor.incarnation
             && record.state() == rumor.state
-            && self.membership.forced_leaves.of(member) == rumor.removed();
+            && self.membership.forced_leaves.removal_of(member) == rumor.removed();
         let Some((priority, mut entry)) = self.queued_update(member) else { return };
         let is_refutation = !priority.can_wait();
         if !is_same_update || is_refutation || entry.repeated_in == message {
@@ -172,7 +172,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         entry.repeated_in = message;
         let priority = priority.after(RECEIVED);
         self.dequeue(member);
-        if priority.sent() < self.limit_of(member, self.cx.retransmit_weight()) {
+        if priority.sent() < self.retransmit_limit(member, self.cx.retransmit_weight()) {
             self.requeue(priority, entry);
         }
     }
@@ -183,7 +183,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         let Some((priority, entry)) = self.queued_update(member) else { return false };
         self.dequeue(member);
         let priority = priority.after(SENT);
-        if priority.sent() < self.limit_of(member, self.cx.retransmit_weight()) {
+        if priority.sent() < self.retransmit_limit(member, self.cx.retransmit_weight()) {
             self.requeue(priority, entry);
         }
         true
@@ -192,7 +192,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     /// Gossips new accusers of a suspect: with the suspicion if that is in the queue, else to a few
     /// members.
     pub(crate) fn gossip_accusers(&mut self, now: Time, member: MemberIdx) {
-        let limit = self.limit_of(member, self.cx.retransmit_weight());
+        let limit = self.retransmit_limit(member, self.cx.retransmit_weight());
         // The update is queued as if only a few of its transmissions were left.
         let mut sent = (limit / SENT).saturating_sub(ACCUSER_UPDATES);
         if let Some((priority, _)) = self.queued_update(member) {
@@ -202,7 +202,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     }
 
     /// Returns the retransmit limit of a member's update. It is `limit`, with two exceptions.
-    pub(crate) fn limit_of(&self, member: MemberIdx, limit: u32) -> u32 {
+    pub(crate) fn retransmit_limit(&self, member: MemberIdx, limit: u32) -> u32 {
         let has_own_timers = self.cx.config.timers == Timers::Owned;
         // Members that do not know this node yet ignore its leave, and may add it just afterwards.
         // So the leave is gossiped until a timer completes it. A caller that runs the timers may

@@ -92,7 +92,7 @@ impl<P: Profile> Engine<P> {
         self.gossiper(out).compare_for_burst();
         if self.dissemination.queue.heap.is_empty() {
             self.anti_entropy.expect_checks();
-            self.dissemination.queue.heap.give_back(RARE_QUEUE);
+            self.dissemination.queue.heap.free_if_empty(RARE_QUEUE);
         }
         self.arm_gossip(now, out);
     }

@@ -171,7 +171,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
             if let Some(record) = self.cx.table.get_mut(entry.member) {
                 record.queued = NOT_QUEUED;
             }
-            let limit = self.limit_of(entry.member, retransmit_limit);
+            let limit = self.retransmit_limit(entry.member, retransmit_limit);
             if priority.sent() >= limit {
                 continue;
             }
@@ -214,7 +214,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         let mut repeats = if updates == 0 { 0 } else { u32::MAX };
         for &place in &order[..updates] {
             let (priority, entry) = self.dissemination.queue.heap.at(place.into())?;
-            let weight_left = self.limit_of(entry.member, limit).saturating_sub(priority.sent());
+            let weight_left =
+                self.retransmit_limit(entry.member, limit).saturating_sub(priority.sent());
             let rumor = self.rumor(entry.member, self.current_age(&entry));
             if weight_left == 0 || !self.put(&rumor, &mut room) {
                 self.dissemination.rumors.clear();
@@ -239,7 +240,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         for index in 0..self.dissemination.rumors.len() {
             let member = self.dissemination.rumors[index].member;
             if let Some((priority, _)) = self.queued_update(member)
-                && priority.sent() >= self.limit_of(member, limit)
+                && priority.sent() >= self.retransmit_limit(member, limit)
             {
                 self.dequeue(member);
             }

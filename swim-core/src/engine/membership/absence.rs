@@ -194,12 +194,12 @@ impl<P: Profile> Engine<P> {
 
     /// Runs at the start of a period. If the last period had an ack, it postpones the time at which
     /// this node is absent. While the node catches up, it allows the next round. O(1).
-    pub(crate) fn follow_absence<O: Output<P>>(&mut self, now: Time, out: &mut O) {
+    pub(crate) fn update_absence<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.end_absence_of_single_node();
         if !self.cx.has_listening_clock() {
             return;
         }
-        self.follow_own_name(now);
+        self.note_contact(now);
         // A node in poor health has long periods.
         let credit = self.probe_interval() * PERIODS_PER_ACK;
         let absence = &mut self.membership.absence;

@@ -27,7 +27,7 @@ pub(crate) struct ForcedLeaves {
 
 impl ForcedLeaves {
     /// Returns how a member was removed.
-    pub(crate) fn of(&self, member: MemberIdx) -> Removal {
+    pub(crate) fn removal_of(&self, member: MemberIdx) -> Removal {
         self.removed.get(&member).map(|(removal, _)| *removal).unwrap_or_default()
     }
 
@@ -69,7 +69,7 @@ impl ForcedLeaves {
     }
 
     pub(crate) fn is_pruned(&self, member: MemberIdx) -> bool {
-        self.of(member) == Removal::Pruned
+        self.removal_of(member) == Removal::Pruned
     }
 
     fn pruned_count(&self) -> usize {
@@ -135,7 +135,7 @@ impl<P: Profile> Engine<P> {
         let Some(record) = self.cx.table.get(member).copied() else { return };
         let removal = if prune { Removal::Pruned } else { Removal::Removed };
         let done = record.state() == MemberState::Left
-            && self.membership.forced_leaves.of(member) >= removal;
+            && self.membership.forced_leaves.removal_of(member) >= removal;
         let me = self.cx.table.me;
         if done || member == me || self.membership.leave.is_some() {
             return;

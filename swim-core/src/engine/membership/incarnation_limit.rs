@@ -126,19 +126,19 @@ impl IncarnationLimit {
     }
 
     /// Limit of event times. Events at this time or later are rejected.
-    pub(crate) fn notice(&self) -> u64 {
+    pub(crate) fn event_limit(&self) -> u64 {
         self.alive >> EVENT_SHIFT
     }
 
     /// Returns the highest time to which received user events may advance this node's Lamport
     /// `clock`. It is below the limit, so that other members still accept this node's next event.
-    pub(crate) fn notice_clock(&self, clock: u64) -> u64 {
+    pub(crate) fn max_event_clock(&self, clock: u64) -> u64 {
         match self.boot {
             // Without a boot epoch, the limit never rises, so its upper half is given out in steps.
             0 => {
-                let always_allowed = self.notice() / 2;
+                let always_allowed = self.event_limit() / 2;
                 let one_step_further = clock.saturating_add(STEP);
-                always_allowed.max(one_step_further).min(self.notice() - 1)
+                always_allowed.max(one_step_further).min(self.event_limit() - 1)
             }
             _ => self.accused >> EVENT_SHIFT,
         }

@@ -22,14 +22,14 @@ pub(crate) struct Neighbours {
 }
 
 /// Returns the number of neighbours that a node looks for. It keeps up to twice as many.
-fn wanted(others: usize) -> usize {
+fn wanted_count(others: usize) -> usize {
     others.max(1).ilog2() as usize + 3
 }
 
 impl Neighbours {
     /// Returns true if all `others` can be neighbours at once.
     pub(crate) fn can_hold(others: usize) -> bool {
-        others <= 2 * wanted(others)
+        others <= 2 * wanted_count(others)
     }
 
     pub(crate) fn members(&self) -> &[MemberIdx] {
@@ -41,7 +41,7 @@ impl Neighbours {
         if self.members.contains(&member) {
             return;
         }
-        if self.members.len() < 2 * wanted(others) {
+        if self.members.len() < 2 * wanted_count(others) {
             self.members.push(member);
         } else {
             let replaced = rng.below(self.members.len());
@@ -56,7 +56,7 @@ impl Neighbours {
     /// Returns the neighbour to probe, or `None` if it is the turn of another member.
     pub(crate) fn next_target(&mut self, others: usize) -> Option<MemberIdx> {
         self.probes += 1;
-        if self.members.len() < wanted(others) || self.probes == WIDE_PROBES {
+        if self.members.len() < wanted_count(others) || self.probes == WIDE_PROBES {
             self.probes = 0;
             return None;
         }

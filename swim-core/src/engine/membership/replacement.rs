@@ -39,7 +39,7 @@ pub(crate) struct OwnName {
 impl<P: Profile> Engine<P> {
     /// Notes at the start of a period whether this node is in touch with its members. After a loss
     /// of contact, it counts down [`PROBED_PERIODS`] periods in which a member probes this node.
-    pub(super) fn follow_own_name(&mut self, now: Time) {
+    pub(super) fn note_contact(&mut self, now: Time) {
         let Membership { own_name, absence, reconnect, is_excluded, .. } = &mut self.membership;
         let live = self.cx.table.n();
         // Only failed members can be behind a split, so the former size shrinks when others leave.

@@ -114,7 +114,7 @@ impl<B: Body> Archive<B> {
 
     /// Returns the next event to remove before one with `len` bytes is added. The flag says whether
     /// to forget its ID too, or only to drop the body.
-    pub(super) fn surplus(
+    pub(super) fn next_surplus(
         &self,
         len: usize,
         clock: u64,

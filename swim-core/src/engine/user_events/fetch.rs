@@ -104,7 +104,7 @@ impl MissingEvents {
 
 impl<B: Body> UserEvents<B> {
     /// Returns the requested events that are still in the archive, as many as one answer holds.
-    fn requested(&self, stamps: &[Stamp]) -> Vec<Notice<B>> {
+    fn requested_events(&self, stamps: &[Stamp]) -> Vec<Notice<B>> {
         let mut answer = Vec::new();
         let mut bytes = 0;
         for &stamp in stamps.iter().take(MAX_REQUEST) {
@@ -238,7 +238,7 @@ impl<P: Profile> Engine<P> {
         stamps: &[Stamp],
         out: &mut O,
     ) {
-        let answer = self.user_events.requested(stamps);
+        let answer = self.user_events.requested_events(stamps);
         if !answer.is_empty() {
             self.transmit_notices(Dest::Address(source.address), NoticeMessage::Tell(&answer), out);
         }

@@ -117,7 +117,7 @@ fn gcd(a: usize, b: usize) -> usize {
 }
 
 /// Returns an event as it is gossiped: without its body if it takes more than `max_len` bytes.
-fn gossiped<B: Body>(notice: &Notice<B>, max_len: usize) -> Notice<B> {
+fn gossip_form<B: Body>(notice: &Notice<B>, max_len: usize) -> Notice<B> {
     if wire_size::notice(notice) <= max_len { notice.clone() } else { notice.announced() }
 }
 
@@ -175,7 +175,7 @@ impl<B: Body> UserEvents<B> {
             let Some(entry) = self.archive.get_mut(event.stamp) else { continue };
             entry.queued = None;
             let Some(notice) = &entry.notice else { continue };
-            let notice = gossiped(notice, max_len);
+            let notice = gossip_form(notice, max_len);
             let len = wire_size::notice(&notice);
             if len > left {
                 misfits += 1;
@@ -206,7 +206,7 @@ impl<B: Body> UserEvents<B> {
     fn next_len(&self, max_len: usize) -> usize {
         let Some((_, event)) = self.queue.heap.peek() else { return 0 };
         let Some(notice) = self.archive.notice(event.stamp) else { return 0 };
-        wire_size::notice(&gossiped(notice, max_len))
+        wire_size::notice(&gossip_form(notice, max_len))
     }
 
     pub(crate) fn has_waiting(&self) -> bool {
@@ -278,7 +278,7 @@ impl<P: Profile> Engine<P> {
             && let Some(relay) = self.useful_relay(now)
             && let Some(notice) = self.user_events.archive.notice(stamp)
         {
-            let notice = gossiped(notice, self.max_gossiped_len());
+            let notice = gossip_form(notice, self.max_gossiped_len());
             self.transmit_notices(Dest::Member(relay), NoticeMessage::Tell(&[notice]), out);
         }
     }

@@ -193,7 +193,7 @@ impl<P: Profile> Engine<P> {
         let Some(mut buffer) = self.user_events.join_buffer.take() else { return };
         buffer.remove_expired(now);
         for BufferedEvent { stamp, body, .. } in buffer.events {
-            self.pace(now, body.wire_len());
+            self.count_against_rate(now, body.wire_len());
             self.send_delivered_event(now, stamp, body, out);
         }
     }
@@ -257,7 +257,7 @@ impl<P: Profile> Engine<P> {
             let ltime = self.next_event_time();
             let Some(buffer) = &mut self.user_events.join_buffer else {
                 // No join is under way, so the event need not wait.
-                self.pace(now, body.wire_len());
+                self.count_against_rate(now, body.wire_len());
                 self.send_delivered_event(now, stamp, body, out);
                 continue;
             };

@@ -58,7 +58,7 @@ impl<B: Body> UserEvents<B> {
 
     /// Returns the events of a range that are not in `theirs`, which is sorted. Returns at most as
     /// many as one answer holds.
-    fn lacking(&self, above: u64, upto: u64, theirs: &[Stamp]) -> Vec<Notice<B>> {
+    fn events_not_in(&self, above: u64, upto: u64, theirs: &[Stamp]) -> Vec<Notice<B>> {
         let mut lacking = Vec::new();
         let mut bytes = 0;
         for stamp in self.archive.between(above, upto) {
@@ -289,7 +289,7 @@ impl<P: Profile> Engine<P> {
 
     /// Ignores events up to `clock`, because they were sent before this node joined.
     fn begin_history<O: Output<P>>(&mut self, now: Time, clock: u64, out: &mut O) {
-        if clock < self.membership.incarnation_limit.notice() {
+        if clock < self.membership.incarnation_limit.event_limit() {
             self.user_events.advance_clock(clock, &self.membership.incarnation_limit);
             let delivered = self.user_events.begin_history(now, clock);
             self.publish_events(&delivered, out);
@@ -335,7 +335,7 @@ impl<P: Profile> Engine<P> {
         }
         let mut theirs = stamps.to_vec();
         theirs.sort_unstable();
-        let lacking = self.user_events.lacking(above, upto, &theirs);
+        let lacking = self.user_events.events_not_in(above, upto, &theirs);
         if !lacking.is_empty() {
             let back = Dest::Address(source.address);
             self.transmit_notices(back, NoticeMessage::Tell(&lacking), out);
@@ -373,7 +373,7 @@ mod tests {
         assert_ne!(complete.summary(0, 8).hash, other.summary(0, 8).hash);
         assert_eq!(complete.summary(7, 10).hash, other.summary(7, 10).hash);
         let theirs: Vec<Stamp> = other.archive.between(0, 10).collect();
-        let lacking = complete.lacking(0, 10, &theirs);
+        let lacking = complete.events_not_in(0, 10, &theirs);
         assert_eq!(lacking.iter().map(|notice| notice.stamp.ltime).collect::<Vec<_>>(), [7]);
     }
 }

@@ -94,7 +94,7 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Counts a new event of this node against the rate of long events.
-    pub(super) fn pace(&mut self, now: Time, len: usize) {
+    pub(super) fn count_against_rate(&mut self, now: Time, len: usize) {
         if self.is_long(len) && self.cx.table.others() > 0 {
             let time = self.time_at_rate(len);
             let paced_until = &mut self.user_events.paced_until;

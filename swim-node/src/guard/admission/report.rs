@@ -60,7 +60,7 @@ impl Admission {
         let address = address.map(tracing::field::display);
         match reason {
             Rejection::Outside => {
-                let outside = env.allowed.outside();
+                let outside = env.allowed.describe_outside();
                 log!(
                     WARN,
                     %member, address, setting = "allow",
@@ -86,7 +86,7 @@ impl Admission {
     /// Logs a packet from outside of the allowed networks.
     pub(crate) fn log_outside_packet(&mut self, env: &Env, from: SocketAddr) {
         if self.log.take_line((LogKind::Outside, from.ip()), env.now) {
-            let outside = env.allowed.outside();
+            let outside = env.allowed.describe_outside();
             log!(WARN, %from, setting = "allow", "packet rejected: its source is {outside}");
         }
     }

@@ -244,13 +244,13 @@ impl Acceptance {
                 self.start_poll(self.recent_probers(now).count() < needed, find, now)
             }
             Phase::Listed => {
-                let lacks_probes = self.follow_probes(facts.others, now);
+                let lacks_probes = self.check_probers(facts.others, now);
                 self.start_poll(lacks_probes, find, now)
             }
             Phase::Asking(mut poll) => {
                 let is_rejected = !poll.rejections().is_empty();
                 if is_rejected {
-                    self.widen(&mut poll, MAX_PEERS, facts, find, now);
+                    self.add_peers(&mut poll, MAX_PEERS, facts, find, now);
                 }
                 self.continue_poll(poll, false, facts, find, now)
             }
@@ -284,7 +284,7 @@ impl Acceptance {
     }
 
     /// Returns true if a poll is due, because a whole window has had too few probers.
-    fn follow_probes(&mut self, others: usize, now: Instant) -> bool {
+    fn check_probers(&mut self, others: usize, now: Instant) -> bool {
         let window = self.period * WINDOW;
         if others == 0 {
             self.since = now;
@@ -347,7 +347,7 @@ impl Acceptance {
 
     /// Adds peers that may reject this node too, until the poll has `size`: first members that do
     /// not probe this node, and then seeds and failed members.
-    fn widen(
+    fn add_peers(
         &self,
         poll: &mut Poll,
         size: usize,
@@ -393,7 +393,7 @@ impl Acceptance {
         if is_over && now >= poll.started + self.period * pause {
             let size = (accepting + FIRST_PEERS).min(MAX_PEERS);
             poll.repeat(size, probers, now);
-            self.widen(&mut poll, size, facts, find, now);
+            self.add_peers(&mut poll, size, facts, find, now);
         }
         if is_outside { Phase::Outside(poll, why) } else { Phase::Disputed(poll, why) }
     }

@@ -74,7 +74,7 @@ impl SeedJoin {
     /// Looks up the seeds soon after this node has lost all members, because the seeds may have
     /// other addresses by now. Returns to the usual `pause` when members are back. An outage can
     /// concern all nodes at the same time, so both times are random.
-    pub(super) fn follow_isolation(&mut self, is_alone: bool, pause: Duration, now: Instant) {
+    pub(super) fn reschedule_lookup(&mut self, is_alone: bool, pause: Duration, now: Instant) {
         if is_alone && !self.was_alone {
             self.has_lost_all = true;
             self.lookups.handle_loss(&mut self.random, now);

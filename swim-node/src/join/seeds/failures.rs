@@ -43,7 +43,7 @@ impl SeedJoin {
         }
         self.cluster_start.handle_failure(to, kind, now);
         self.silence.handle_failure(to, kind, why);
-        self.follow_silence();
+        self.end_silence_if_over();
     }
 
     /// Returns true if a request may have failed because an agent rejects this node. One that was

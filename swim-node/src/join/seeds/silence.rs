@@ -76,7 +76,7 @@ impl SeedJoin {
     }
 
     /// Ends the silence if no seed is silent any more.
-    pub(super) fn follow_silence(&mut self) {
+    pub(super) fn end_silence_if_over(&mut self) {
         if self.has_silent_seeds() && self.silent_seeds().next().is_none() {
             self.silence.end();
         }

@@ -68,21 +68,21 @@ fn moved_seed_is_asked_at_its_new_address() {
     let mut join = seed_join(now);
     assert!(join.handle_lookup(found(&[2]), true, true, nobody, now));
     assert_eq!(join.start_attempt(), [addr(2)]);
-    join.follow_attempts(Some(1), true, now);
+    join.read_attempts(Some(1), true, now);
     assert_eq!(join.next_timeout(), None, "the first attempt is under way");
-    join.follow_attempts(Some(2), true, now);
+    join.read_attempts(Some(2), true, now);
     let now = next_lookup(&mut join);
     assert!(
         !join.handle_lookup(found(&[2]), true, true, nobody, now),
         "the protocol asks again by itself"
     );
-    join.follow_attempts(Some(3), true, now);
+    join.read_attempts(Some(3), true, now);
     let now = next_lookup(&mut join);
     assert!(join.handle_lookup(found(&[3]), true, true, nobody, now));
     assert_eq!(join.start_attempt(), [addr(3)]);
     assert_eq!(join.failed_attempts(Some(1)), Some(2));
     assert!(!join.has_joined());
-    join.follow_attempts(None, false, now);
+    join.read_attempts(None, false, now);
     assert_eq!(
         (join.failed_attempts(None), join.next_timeout()),
         (None, Some(now + LOOKUP_AFTER_JOIN))
@@ -103,7 +103,7 @@ fn resolved_seeds_are_asked_before_lookup_ends() {
     assert!(join.handle_lookup(some("far", Ok(vec![addr(3)])), true, true, nobody, now));
     assert_eq!(join.start_attempt(), [addr(3), addr(2)]);
     // In the next lookup, a seed keeps its addresses until its own result comes.
-    join.follow_attempts(Some(2), true, now);
+    join.read_attempts(Some(2), true, now);
     let now = next_lookup(&mut join);
     assert!(!join.handle_lookup(nothing, false, true, nobody, now));
     assert!(join.handle_lookup(some("near", Ok(vec![addr(4)])), false, true, nobody, now));
@@ -149,7 +149,7 @@ fn name_with_many_dead_addresses_is_looked_up_rarely() {
         // Each lookup finds other addresses, so the protocol starts to count again.
         assert!(join.handle_lookup(found(&[2 + lookups]), true, true, nobody, now));
         join.start_attempt();
-        join.follow_attempts(Some(2), true, now + Duration::from_secs(1));
+        join.read_attempts(Some(2), true, now + Duration::from_secs(1));
         now = next_lookup(&mut join);
         lookups += 1;
     }
@@ -176,11 +176,11 @@ fn fallbacks_are_asked_after_failure_or_delay() {
     join.handle_failure(addr(3), &"refused".into(), FailureKind::NoListener, later);
     assert!(join.add_fallbacks(true, nobody, later));
     assert_eq!(join.start_attempt(), [addr(2), addr(3), addr(4)]);
-    join.follow_attempts(Some(2), true, later);
+    join.read_attempts(Some(2), true, later);
     let now = next_lookup(&mut join);
     assert!(!join.handle_lookup(vec![service()], true, true, nobody, now), "the same addresses");
     // After an answer, the best priority comes first again.
-    join.follow_attempts(None, false, now);
+    join.read_attempts(None, false, now);
     let now = next_lookup(&mut join);
     assert!(join.handle_lookup(vec![service()], true, false, nobody, now));
     assert_eq!(join.start_attempt(), [addr(2)]);
@@ -213,18 +213,18 @@ fn seeds_are_looked_up_when_all_members_are_lost() {
     let now = Instant::now();
     let mut join = seed_join(now);
     assert!(join.handle_lookup(found(&[2]), true, true, nobody, now));
-    join.follow_attempts(None, false, now);
+    join.read_attempts(None, false, now);
     let now = next_lookup(&mut join);
     assert!(!join.handle_lookup(found(&[2]), true, false, |_| true, now));
-    join.follow_attempts(None, false, now);
+    join.read_attempts(None, false, now);
     assert_eq!(join.next_timeout(), Some(now + LOOKUP_IN_CLUSTER));
-    join.follow_attempts(None, true, now);
+    join.read_attempts(None, true, now);
     let lost = now;
     let now = next_lookup(&mut join);
     assert!((LOOKUP_AFTER_LOSS..=2 * LOOKUP_AFTER_LOSS).contains(&(now - lost)));
     assert!(join.handle_lookup(found(&[2, 3]), true, true, |at| *at == addr(2), now));
     assert_eq!(join.start_attempt(), [addr(2), addr(3)], "another node may be at addr(2)");
-    join.follow_attempts(Some(1), true, now);
+    join.read_attempts(Some(1), true, now);
     assert_eq!(join.next_timeout(), Some(now + LOOKUP_ALONE));
 }
 
@@ -234,11 +234,11 @@ fn usual_lookups_return_after_isolation() {
     let mut join = join_of(&["mdns:lab"], now);
     let lookup = vec![Lookup::new("mdns:lab", Ok(vec![addr(2)]))];
     assert!(join.handle_lookup(lookup, true, true, nobody, now));
-    join.follow_attempts(None, false, now);
+    join.read_attempts(None, false, now);
     assert_eq!(join.next_timeout(), Some(now + LOOKUP_ON_SEGMENT));
-    join.follow_attempts(None, true, now);
+    join.read_attempts(None, true, now);
     assert!(join.next_timeout() <= Some(now + LOOKUP_ALONE));
-    join.follow_attempts(None, false, now);
+    join.read_attempts(None, false, now);
     assert!(join.next_timeout() >= Some(now + LOOKUP_ON_SEGMENT / 2));
 }
 
@@ -369,7 +369,7 @@ fn only_seed_repeats_its_lookup() {
     let mut join = seed_join(now);
     assert!(!join.handle_lookup(found(&[OWN]), true, true, nobody, now));
     assert_eq!(join.failed_attempts(None), None);
-    join.follow_attempts(None, true, now);
+    join.read_attempts(None, true, now);
     let next = join.next_timeout().expect("another lookup");
     assert!(join.handle_timeout(next).is_some());
     assert!(join.handle_lookup(found(&[OWN, 2]), true, true, nobody, next));
@@ -384,7 +384,7 @@ fn joined_node_asks_only_unknown_seeds() {
     assert!(join.handle_lookup(found(&[2]), true, true, nobody, now));
     join.remember_answer(addr(2), now);
     join.live_members = 1_000_000;
-    join.follow_attempts(None, false, now);
+    join.read_attempts(None, false, now);
     assert!(join.start_attempt().is_empty());
     assert!(join.handle_timeout(now + LOOKUP_AFTER_JOIN).is_some());
     let member = |at: &SocketAddr| *at == addr(3);
@@ -394,7 +394,7 @@ fn joined_node_asks_only_unknown_seeds() {
     );
     assert!(join.handle_lookup(found(&[2, 3, 4]), true, false, member, now));
     assert_eq!(join.start_attempt(), [addr(4)]);
-    join.follow_attempts(Some(2), false, now);
+    join.read_attempts(Some(2), false, now);
     assert_eq!(join.failed_attempts(Some(2)), None, "not a failure of this node");
     assert_eq!(join.next_timeout(), Some(now + LOOKUP_IN_CLUSTER));
     assert!(
@@ -410,12 +410,12 @@ fn successors_cause_few_lookups_and_requests() {
     let mut join = seed_join(now);
     let seeds = [2, 3, 4, 5, 6];
     join.handle_lookup(found(&seeds), true, true, nobody, now);
-    join.follow_attempts(None, false, now);
+    join.read_attempts(None, false, now);
     join.handle_successor(now);
     assert_eq!(next_lookup(&mut join), now);
     assert!(join.handle_lookup(found(&seeds), true, false, |_| true, now));
     assert_eq!(join.start_attempt().len(), SEEDS_AFTER_SUCCESSOR);
-    join.follow_attempts(None, false, now);
+    join.read_attempts(None, false, now);
 
     let usual = join.next_timeout();
     join.handle_successor(now + LOOKUP_ALONE / 2);
@@ -433,7 +433,7 @@ fn eight_members_ask_a_load_balancer_again() {
         join.remember_answer(addr(2), now);
         join.live_members = members;
         let asks = |_: &u32| {
-            join.follow_attempts(None, false, now);
+            join.read_attempts(None, false, now);
             join.handle_lookup(found(&[2]), true, false, nobody, now)
         };
         let asked = (0..1_000).filter(asks).count();
@@ -448,7 +448,7 @@ fn load_balancer_is_asked_at_changing_intervals() {
     let mut pauses = std::collections::BTreeSet::new();
     for round in 0..5 {
         assert!(join.handle_lookup(found(&[2]), true, round == 0, nobody, now));
-        join.follow_attempts(None, false, now);
+        join.read_attempts(None, false, now);
         join.remember_answer(addr(2), now);
         let next = next_lookup(&mut join);
         assert!(pauses.insert(next - now) && next <= now + LOOKUP_AFTER_JOIN, "{pauses:?}");
@@ -469,7 +469,7 @@ fn newest_answering_address_is_remembered() {
         join.remember_answer(address, now);
     }
     join.live_members = 1_000_000;
-    join.follow_attempts(None, false, now);
+    join.read_attempts(None, false, now);
     assert!(!join.handle_lookup(lookup(vec![newest]), true, false, nobody, now), "no new address");
     assert!(join.start_attempt().is_empty());
 }
@@ -479,9 +479,9 @@ fn join_during_a_lookup_repeats_it_soon() {
     let now = Instant::now();
     let mut join = seed_join(now);
     // Another member joins this node before the name of the seed turns out to have no address.
-    join.follow_attempts(None, false, now);
+    join.read_attempts(None, false, now);
     let missing = vec![Lookup::new("seeds:7946", Err("no such name".to_owned()))];
     join.handle_lookup(missing, true, false, nobody, now);
-    join.follow_attempts(None, false, now);
+    join.read_attempts(None, false, now);
     assert_eq!(join.next_timeout(), Some(now + LOOKUP_AFTER_JOIN));
 }

@@ -220,7 +220,7 @@ impl Crashes {
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Records the result of a stream. Returns true if the caller must start a probe, and then call
-    /// [`follow_connection`](Self::follow_connection).
+    /// [`advance_probe`](Self::advance_probe).
     #[must_use]
     pub(crate) fn record_connection(
         &mut self,
@@ -271,14 +271,14 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Takes the next step of a member's open probe after the result of a stream. After a close, it
     /// connects to see whether the host refuses. After a refusal, it asks relays to connect too.
-    pub(crate) fn follow_connection(
+    pub(crate) fn advance_probe(
         &mut self,
         now: Time,
         member: MemberIdx,
         connection: Connection,
         room: Room,
     ) {
-        let Some(place) = self.detection.probes.of(member) else { return };
+        let Some(place) = self.detection.probes.place_of(member) else { return };
         let probe = &mut self.detection.probes[place];
         match connection {
             Connection::NotOpened => probe.stream.is_missing = true,
@@ -316,7 +316,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if !self.detection.crashes.record_packet(member) {
             return;
         }
-        if let Some(place) = self.detection.probes.of(member) {
+        if let Some(place) = self.detection.probes.place_of(member) {
             self.detection.probes[place].stream.is_refused = false;
         }
         self.suspector().reject_report(member);

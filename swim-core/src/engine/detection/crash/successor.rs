@@ -109,7 +109,7 @@ impl<P: Profile> Engine<P> {
         }
         self.prober(out).repeat_stream_requests(now, member);
         if self.detection.probes.is_open(member) {
-            self.detection.probes.close_of(member, &mut self.cx.deadlines);
+            self.detection.probes.close_for_member(member, &mut self.cx.deadlines);
             self.probe(now, member, out);
         }
     }

@@ -48,7 +48,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if self.membership.leave.is_some() {
             return None;
         }
-        let open = self.detection.probes.of(member);
+        let open = self.detection.probes.place_of(member);
         let place = match open {
             Some(place) => {
                 // The deadline does not move. Otherwise the probe of a dead member would never end.
@@ -94,7 +94,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Sends the next ping of an open probe, because a single datagram may be lost.
     pub(crate) fn ping_again(&mut self, now: Time, member: MemberIdx) {
-        let Some(place) = self.detection.probes.of(member) else { return };
+        let Some(place) = self.detection.probes.place_of(member) else { return };
         let probe = &mut self.detection.probes[place];
         if !probe.can_ping_again() {
             // All pings are sent. An inquiry that has all its answers need not wait for its timer.
@@ -149,7 +149,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Returns true if the caller must search for further failed members.
     #[must_use]
     pub(crate) fn probe_timed_out(&mut self, now: Time, member: MemberIdx, room: Room) -> bool {
-        let place = match self.detection.probes.of(member) {
+        let place = match self.detection.probes.place_of(member) {
             Some(place) => place,
             None => {
                 // A caller that keeps the timers may report the timeout of a ping that it has sent
@@ -347,7 +347,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         };
         self.learn_from_ack(now, source, &probe, seq);
         if let Some(sent) = probe.pings.start_of_round_trip(seq - probe.seq) {
-            self.measure(now, source, member, sent, coordinate);
+            self.record_round_trip(now, source, member, sent, coordinate);
         }
         self.suspector().confirm_alive(now, member);
     }
@@ -391,7 +391,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Records the round trip of a ping that was `sent` then, and the coordinate that came with its
     /// ack. Both count only if the ack came directly from the member's own address.
-    pub(crate) fn measure(
+    pub(crate) fn record_round_trip(
         &mut self,
         now: Time,
         source: &Source<P::Address>,
@@ -414,7 +414,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.detection.probes.typical.sample(round_trip);
         }
         if let Some(coordinates) = self.coordinates {
-            coordinates.locate(self.cx, member, usual, coordinate);
+            coordinates.update_own(self.cx, member, usual, coordinate);
         }
     }
 

@@ -94,12 +94,12 @@ impl Probes {
 
     /// Returns true if a member is being probed.
     pub(crate) fn is_open(&self, member: MemberIdx) -> bool {
-        self.of(member).is_some()
+        self.place_of(member).is_some()
     }
 
     /// The place of a member's open probe.
     #[inline]
-    pub(crate) fn of(&self, member: MemberIdx) -> Option<usize> {
+    pub(crate) fn place_of(&self, member: MemberIdx) -> Option<usize> {
         if self.open.back()?.member == member {
             return Some(self.open.len() - 1);
         }
@@ -130,8 +130,8 @@ impl Probes {
     }
 
     /// Closes the probe of a member, if it has one.
-    pub(crate) fn close_of(&mut self, member: MemberIdx, deadlines: &mut Deadlines) {
-        if let Some(place) = self.of(member) {
+    pub(crate) fn close_for_member(&mut self, member: MemberIdx, deadlines: &mut Deadlines) {
+        if let Some(place) = self.place_of(member) {
             self.close(place, deadlines);
         }
     }

@@ -150,7 +150,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Sends the leave of `target` to a member that still probes it, and would report a failure.
     fn send_missed_leave(&mut self, target: MemberIdx, source: &Source<P::Address>) {
         let back = Dest::Address(source.address);
-        if self.membership.forced_leaves.of(target) == Removal::No {
+        if self.membership.forced_leaves.removal_of(target) == Removal::No {
             self.gossiper().send_correction(target, back);
         } else if let Some(asker) = source.member
             && self.cx.table.lives_at(asker, source.address)
@@ -222,7 +222,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.contacts.record_relayed_ack(now);
         // An ack by stream has waited for a handshake, so it gives no round trip.
         if !is_for_stream(relay.asker_seq) {
-            self.measure(now, source, member, relay.sent, coordinate);
+            self.record_round_trip(now, source, member, relay.sent, coordinate);
         }
         // The requesting member measures the way through this node, so the target's coordinate
         // would mislead it.

@@ -27,8 +27,8 @@ impl Rtt {
             return;
         }
         let error = sample.abs_diff(self.smoothed);
-        self.deviation = towards(self.deviation, error, 4);
-        self.smoothed = towards(self.smoothed, sample, 8).max(1);
+        self.deviation = move_towards(self.deviation, error, 4);
+        self.smoothed = move_towards(self.smoothed, sample, 8).max(1);
     }
 
     /// The smoothed round trip, if any was measured.
@@ -92,7 +92,7 @@ impl LateAcks {
 }
 
 /// Moves `value` towards `target` by `1 / parts` of their difference.
-fn towards(value: u16, target: u16, parts: i32) -> u16 {
+fn move_towards(value: u16, target: u16, parts: i32) -> u16 {
     let moved = i32::from(value) + (i32::from(target) - i32::from(value)) / parts;
     moved.clamp(0, i32::from(u16::MAX)) as u16
 }

@@ -113,7 +113,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let is_old =
             suspicion.is_some_and(|it| now.since(it.started) > self.cx.config.probe_interval);
         if self.detection.suspicions.crashed.contains(&member) && !is_old {
-            self.detection.probes.close_of(member, &mut self.cx.deadlines);
+            self.detection.probes.close_for_member(member, &mut self.cx.deadlines);
         }
         true
     }

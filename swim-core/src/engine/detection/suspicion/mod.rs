@@ -249,7 +249,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     }
 
     /// Marks an Alive member as Suspect, because other members suspect it.
-    pub(crate) fn follow_suspicion(
+    pub(crate) fn mark_suspect(
         &mut self,
         now: Time,
         member: MemberIdx,

@@ -116,7 +116,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Pings a suspect during its pause, once in each probe interval. So two outages with a gap
     /// between them do not add up.
-    pub(super) fn monitor(&mut self, now: Time, member: MemberIdx) {
+    pub(super) fn monitor_suspect(&mut self, now: Time, member: MemberIdx) {
         let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member) else { return };
         let share = self.share_of_packets(now, member);
         let left = self.suspector().time_left(now, member, silence);

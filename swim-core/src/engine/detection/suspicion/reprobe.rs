@@ -129,7 +129,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return !self.detection.probes.is_open(member);
         }
         if self.cx.checks_verdicts() {
-            self.monitor(now, member);
+            self.monitor_suspect(now, member);
         }
         // If the caller keeps the timers, nobody monitors a suspect. Followers probe to confirm.
         is_named && lacks_confirmations
@@ -160,7 +160,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         if !self.detection.crashes.has_closed_watch(now, member) {
             // The member is slow, so an open probe would time out too, and start a new suspicion.
-            self.detection.probes.close_of(member, &mut self.cx.deadlines);
+            self.detection.probes.close_for_member(member, &mut self.cx.deadlines);
         }
         self.suspector().confirm_alive(now, member);
     }

@@ -113,7 +113,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
         if retries == 0 {
             // An open probe began within the pause, so it cannot be the last. Its acks still count.
-            self.detection.probes.close_of(member, &mut self.cx.deadlines);
+            self.detection.probes.close_for_member(member, &mut self.cx.deadlines);
         }
         self.detection.suspicions.set_phase(member, Phase::Expired(silence, retries));
         self.expire_after(now, member, self.cx.config.probe_interval);
