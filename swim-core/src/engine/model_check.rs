@@ -202,7 +202,8 @@ mod tests {
     /// The fingerprint of a node that only streams reach, `millis` after its last gossip round.
     fn fingerprint(millis: u64) -> u64 {
         let mut engine = Engine::<()>::new(Config::from(Options::default()), MemberIdx(0), (), 7);
-        (0..2).for_each(|_| engine.detection.stream_fallback.record_answer(true));
+        let by_stream = true;
+        (0..2).for_each(|_| engine.detection.stream_fallback.record_answer(by_stream));
         engine.dissemination.queue.last_round = Time(1_000_000);
         let mut hasher = DefaultHasher::new();
         engine.fingerprint(Time(1_000_000 + millis * 1_000), &mut hasher);

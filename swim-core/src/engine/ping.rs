@@ -70,7 +70,8 @@ impl<P: Profile> Engine<P> {
             rumor.accusers = Accusers::default();
         }
         let to = Dest::Member(member);
-        let room = self.room_beside(wire_size::PROBE, evidence);
+        let mut room = self.room_beside(wire_size::PROBE);
+        room.evidence = evidence;
         let filled = self.gossiper(out).piggyback(accusation, room, to);
         if messages_left > 1 || filled.updates == 0 {
             self.gossip_events(to, filled.bytes_left, out);
@@ -94,7 +95,7 @@ impl<P: Profile> Engine<P> {
         if self.has_gossip() && source.address == self.cx.table.address(member) {
             let back = Dest::Address(source.address);
             let used = wire_size::PROBE + coordinate.map_or(0, |_| wire_size::COORDINATE);
-            let room = self.room_beside(used, true);
+            let room = self.room_beside(used);
             let filled = self.gossiper(out).piggyback(None, room, back);
             self.gossip_events(back, filled.bytes_left, out);
         }

@@ -29,7 +29,7 @@ struct Tally {
 
 impl Tally {
     /// Adds or removes a name. Does nothing if it is already counted or absent.
-    fn set(&mut self, name: &str, is_counted: bool) {
+    fn set_counted(&mut self, name: &str, is_counted: bool) {
         let hash = self.hasher.name(name);
         match (self.hashes.find_entry(hash, |other| *other == hash), is_counted) {
             (Err(absent), true) => drop(absent.into_table().insert_unique(hash, hash, |it| *it)),
@@ -69,7 +69,7 @@ impl Peers {
     pub(super) fn count(&self, env: &Env, members: &Members) -> usize {
         let count_all = || {
             let mut tally = Box::<Tally>::default();
-            self.names(env, members).for_each(|name| tally.set(name, true));
+            self.names(env, members).for_each(|name| tally.set_counted(name, true));
             tally
         };
         self.counted.get_or_init(count_all).hashes.len()
@@ -82,7 +82,7 @@ impl Peers {
         }
         let is_peer = self.contains(env, name);
         if let Some(tally) = self.counted.get_mut() {
-            tally.set(name, is_peer);
+            tally.set_counted(name, is_peer);
         }
         let Some(sorted) = self.sorted.get_mut() else { return };
         match (find(sorted, name), is_peer) {

@@ -256,8 +256,9 @@ impl<S, T> StreamQueue<S, T> {
         let shares = Shares::count(self.served.iter().map(|stream| stream.host));
         // One stream of a member and one of an unknown peer compete. The less served host is first.
         let mut candidates = Vec::new();
-        candidates.extend(self.first_waiting(true, &shares));
-        candidates.extend(self.first_waiting(false, &shares));
+        for is_member in [true, false] {
+            candidates.extend(self.first_waiting(is_member, &shares));
+        }
         candidates.sort_by_key(|&(share, position, _)| (share, position));
         for &(_, position, host) in &candidates {
             if self.has_free_slot(host.is_member) {

@@ -29,6 +29,7 @@ use crate::signatures::Signatures;
 use crate::transport::{StreamId, Transmit, TransportInfo};
 use open_packet::OpenPacket;
 use origin::Origin;
+use packing::Encoding;
 use pings::Target;
 use streams::{OutboundStreams, Purpose};
 
@@ -160,7 +161,7 @@ impl Outbox {
         }
         self.flush();
         self.start_packet(to);
-        self.append(message, true);
+        self.append(message, Encoding::Reused);
         self.open.by_stream = self.open.packet.len() > self.budget;
     }
 
@@ -195,9 +196,9 @@ impl Outbox {
             self.open.stream_requested = true;
         }
         for leave in self.signatures.leave_messages(message) {
-            self.append((&leave).into(), false);
+            self.append((&leave).into(), Encoding::New);
         }
-        self.append(message, false);
+        self.append(message, Encoding::New);
     }
 
     /// Sends a ping by stream. If the member may have crashed and watches have a port of their own,
@@ -227,7 +228,7 @@ impl Outbox {
         }
         let sync = MessageRef::Sync { members: first[..].into() };
         if !self.is_withheld(sync) {
-            self.append(sync, false);
+            self.append(sync, Encoding::New);
         }
         self.flush();
     }

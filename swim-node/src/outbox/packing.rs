@@ -17,6 +17,13 @@ const MAX_EVENT_BYTES: usize = 10_000;
 /// many, so their frames cannot cause its loss.
 const MAX_FILLED_PROBE: usize = 512;
 
+/// Whether a message is encoded, or reuses the bytes of the same gossip to another member.
+#[derive(Clone, Copy)]
+pub(super) enum Encoding {
+    New,
+    Reused,
+}
+
 impl Outbox {
     /// Queues a message, and before it the signatures under the leaves that it reports.
     pub(super) fn queue_after_leaves(&mut self, to: SocketAddr, message: MessageRef<'_>) {
@@ -53,14 +60,14 @@ impl Outbox {
         // The message is encoded first, and taken back if the datagram overflows. That is rare, and
         // to measure each message would cost half as much as to encode it.
         let start = self.open.packet.len();
-        let is_urgent = self.encode(message, false);
+        let is_urgent = self.encode(message, Encoding::New);
         if self.open.by_stream || self.open.packet.len() <= self.budget {
             return self.open.add(message, start, is_urgent);
         }
         let len = self.open.packet.len() - start;
         self.open.packet.truncate(start);
         self.start_next_packet(to, message, len);
-        self.append(message, false);
+        self.append(message, Encoding::New);
     }
 
     /// Queues user events in several datagrams, because the receiver rejects them by stream. They
@@ -123,16 +130,17 @@ impl Outbox {
         self.codec.start(&mut self.open.packet);
     }
 
-    pub(super) fn append(&mut self, message: MessageRef<'_>, again: bool) {
+    pub(super) fn append(&mut self, message: MessageRef<'_>, encoding: Encoding) {
         let start = self.open.packet.len();
-        let is_urgent = self.encode(message, again);
+        let is_urgent = self.encode(message, encoding);
         self.open.add(message, start, is_urgent);
     }
 
     /// Writes a message into the open packet, after the signatures that go along. Returns whether
     /// it is urgent.
     #[inline(always)]
-    fn encode(&mut self, message: MessageRef<'_>, again: bool) -> bool {
+    fn encode(&mut self, message: MessageRef<'_>, encoding: Encoding) -> bool {
+        let again = matches!(encoding, Encoding::Reused);
         if let Some(signatures) = self.signatures.needed_for(message) {
             self.codec.append(&signatures, &mut self.open.packet);
         }

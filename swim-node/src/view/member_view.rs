@@ -200,7 +200,8 @@ impl MemberView {
         self.presence.record_change(member.last_update, [self.state, member.state], has_restarted);
         if has_new_term {
             // A new term interrupts the time of being live, as a restart does.
-            self.presence.record_change(member.last_update, [member.state; 2], true);
+            let as_restart = true;
+            self.presence.record_change(member.last_update, [member.state; 2], as_restart);
         }
         if has_restarted {
             self.first_incarnation = member.incarnation;

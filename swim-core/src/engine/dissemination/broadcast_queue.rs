@@ -22,6 +22,13 @@ const FEW: usize = 4;
 /// Number of members that receive an update again when only its accusers are new.
 const ACCUSER_UPDATES: u32 = 2;
 
+/// Whether an update goes before all that can wait, as a refutation does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    Urgent,
+    CanWait,
+}
+
 /// Order in the queue: refutations first, then fewest transmissions, then newest. It is one number,
 /// because that is faster to compare than three fields: a gossip round takes a sixth less time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,9 +44,9 @@ const LAST_QUEUED: u64 = (1 << SENT_SHIFT) - 1;
 
 impl Priority {
     #[inline]
-    pub(crate) fn new(can_wait: bool, sent: u32, queued: u64) -> Self {
+    pub(crate) fn new(urgency: Urgency, sent: u32, queued: u64) -> Self {
         let sent = u64::from(sent.min(MOST_SENT)) << SENT_SHIFT;
-        let can_wait = if can_wait { CAN_WAIT } else { 0 };
+        let can_wait = if urgency == Urgency::CanWait { CAN_WAIT } else { 0 };
         let newest_first = LAST_QUEUED - (queued & LAST_QUEUED);
         Self(can_wait | sent | newest_first)
     }
@@ -58,7 +65,8 @@ impl Priority {
     #[inline]
     pub(crate) fn after(self, more: u32) -> Self {
         let queued = LAST_QUEUED - (self.0 & LAST_QUEUED);
-        Self::new(self.can_wait(), self.sent() + more, queued)
+        let urgency = if self.can_wait() { Urgency::CanWait } else { Urgency::Urgent };
+        Self::new(urgency, self.sent() + more, queued)
     }
 }
 
@@ -118,14 +126,14 @@ impl BroadcastQueue {
 }
 
 impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
-    /// Queues the update of `member`, in place of an older one.
-    pub(crate) fn enqueue(&mut self, now: Time, member: MemberIdx, age: Option<u8>, urgent: bool) {
-        self.enqueue_sent(now, member, age, urgent, 0);
+    /// Queues the update of `member`, in place of an older one. It can wait.
+    pub(crate) fn enqueue(&mut self, now: Time, member: MemberIdx, age: Option<u8>) {
+        self.enqueue_sent(now, member, age, Urgency::CanWait, 0);
     }
 
     /// Queues this node's own update before all that can wait.
     pub(crate) fn enqueue_own(&mut self, now: Time) {
-        self.enqueue(now, self.cx.table.me, Some(0), true);
+        self.enqueue_sent(now, self.cx.table.me, Some(0), Urgency::Urgent, 0);
     }
 
     /// Queues an update that was already sent to `sent` members.
@@ -134,13 +142,13 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         now: Time,
         member: MemberIdx,
         age: Option<u8>,
-        urgent: bool,
+        urgency: Urgency,
         sent: u32,
     ) {
         self.dequeue(member);
         self.make_room_in_queue();
         self.dissemination.queue.queued += 1;
-        let priority = Priority::new(!urgent, SENT * sent, self.dissemination.queue.queued);
+        let priority = Priority::new(urgency, SENT * sent, self.dissemination.queue.queued);
         let since = self.dissemination.queue.round;
         self.requeue(priority, UpdateEntry { member, age, since, repeated_in: 0 });
         if self.dissemination.queue.len() <= FEW {
@@ -198,7 +206,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         if let Some((priority, _)) = self.queued_update(member) {
             sent = sent.min(priority.sent() / SENT);
         }
-        self.enqueue_sent(now, member, None, false, sent);
+        self.enqueue_sent(now, member, None, Urgency::CanWait, sent);
     }
 
     /// Returns the retransmit limit of a member's update. It is `limit`, with two exceptions.

@@ -1,6 +1,7 @@
 //! Updates that are sent at once instead of through the queue, each by a path that works.
 
 use super::Gossiper;
+use super::broadcast_queue::Urgency;
 use super::piggyback::Room;
 use crate::config::Timers;
 use crate::engine::message::{Dest, MemberIdx, Message, Outgoing, Removal, Rumor, Source};
@@ -83,7 +84,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         for &target in targets.iter() {
             self.send_rumor(rumor, Dest::Member(target));
         }
-        self.enqueue_sent(now, me, Some(0), true, targets.len() as u32);
+        self.enqueue_sent(now, me, Some(0), Urgency::Urgent, targets.len() as u32);
     }
 
     /// Sends this node's own update back to the source of a message at once, and queues it for all
@@ -95,7 +96,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         if self.cx.config.timers == Timers::Named || self.cx.budget.take_correction() {
             self.send_own_record_back(to);
         }
-        self.enqueue_sent(now, me, Some(0), true, 1);
+        self.enqueue_sent(now, me, Some(0), Urgency::Urgent, 1);
     }
 
     /// Sends a message by stream if only streams reach the member, else by datagram. No stream is

@@ -80,7 +80,7 @@ impl<P: Profile> Engine<P> {
         let mut last = LastSent::default();
         for &target in targets.iter() {
             let bytes_left = if datagrams > 1 {
-                let room = self.room_beside(0, true);
+                let room = self.room_beside(0);
                 self.gossiper(out).send_datagrams(target, datagrams, room)
             } else {
                 self.send_one_datagram(target, &mut last, out);
@@ -107,7 +107,7 @@ impl<P: Profile> Engine<P> {
             last.repeats -= 1;
             self.gossiper(out).count_whole_queue_as_sent(last.repeats);
         } else {
-            let room = self.room_beside(0, true);
+            let room = self.room_beside(0);
             let filled = self.gossiper(out).fill(None, usize::MAX, room);
             last.bytes_left = filled.bytes_left;
             last.repeats = filled.repeats;
@@ -164,8 +164,9 @@ impl<P: Profile> Engine<P> {
     }
 
     /// The room for updates beside `used` bytes of a datagram.
-    pub(crate) fn room_beside(&self, used: usize, evidence: bool) -> Room {
-        Room::new(&self.cx.config, used, evidence, self.user_events.has_waiting())
+    pub(crate) fn room_beside(&self, used: usize) -> Room {
+        let room = Room::new(&self.cx.config, used);
+        if self.user_events.has_waiting() { room.shared() } else { room }
     }
 
     pub(crate) fn has_gossip(&self) -> bool {

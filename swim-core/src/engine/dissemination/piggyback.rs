@@ -28,11 +28,16 @@ pub(crate) struct Room {
 const SHARE: usize = 4;
 
 impl Room {
-    /// The room beside `used` bytes of a datagram. `is_shared` is true if other gossip waits.
+    /// The room beside `used` bytes of a datagram, for updates with their evidence.
     #[inline]
-    pub(crate) fn new(config: &Config, used: usize, evidence: bool, is_shared: bool) -> Self {
+    pub(crate) fn new(config: &Config, used: usize) -> Self {
         let bytes = config.datagram_budget.saturating_sub(config.envelope + used);
-        Self { bytes, reserved: if is_shared { bytes / SHARE } else { 0 }, evidence }
+        Self { bytes, reserved: 0, evidence: true }
+    }
+
+    /// The same room, with a part reserved for other gossip.
+    pub(crate) fn shared(self) -> Self {
+        Self { reserved: self.bytes / SHARE, ..self }
     }
 
     /// The room that is left beside `used` more bytes.
@@ -251,13 +256,12 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     /// does not fit, because it would stay at the front of the queue forever. Anti-entropy sends it
     /// by stream.
     fn fits_alone(&self, rumor: &Rumor) -> bool {
-        wire_size::GOSSIP + self.rumor_len(rumor)
-            <= Room::new(&self.cx.config, 0, true, false).bytes
+        wire_size::GOSSIP + self.rumor_len(rumor) <= Room::new(&self.cx.config, 0).bytes
     }
 
     /// Returns how many of the first updates fit into a datagram of their own.
     pub(crate) fn count_fitting(&self, rumors: &[Rumor]) -> usize {
-        let room = Room::new(&self.cx.config, wire_size::GOSSIP, true, false);
+        let room = Room::new(&self.cx.config, wire_size::GOSSIP);
         let mut len = 0;
         let overflows = |rumor| {
             len += self.rumor_len(rumor);

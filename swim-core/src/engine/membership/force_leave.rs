@@ -141,7 +141,7 @@ impl<P: Profile> Engine<P> {
             return;
         }
         self.merger(out).remove(now, member, record.incarnation, removal, Some(me));
-        self.gossiper(out).enqueue(now, member, Some(0), false);
+        self.gossiper(out).enqueue(now, member, Some(0));
         if record.is_live() {
             self.gossiper(out).send_record(member, Dest::Member(member));
         }
@@ -160,9 +160,9 @@ impl<P: Profile> Engine<P> {
     /// Sends some forced leaves along with a comparison of views. The comparison covers live
     /// members only, so it does not find a forced leave that gossip missed.
     pub(crate) fn send_forced_leaves<O: Output<P>>(&mut self, to: Dest<P::Address>, out: &mut O) {
+        let mut room = self.room_beside(0);
         // The ages of these updates are unknown by now.
-        let with_evidence = false;
-        let mut room = self.room_beside(0, with_evidence);
+        room.evidence = false;
         self.dissemination.rumors.clear();
         for member in self.membership.forced_leaves.next_members(SENT_ALONG) {
             let rumor = self.gossiper(out).rumor(member, 0);

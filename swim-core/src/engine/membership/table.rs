@@ -249,8 +249,7 @@ impl<P: Profile> Table<P> {
     fn write(&mut self, member: MemberIdx, state: Option<MemberState>, incarnation: Incarnation) {
         let at = member.0 as usize;
         let old = self.records[at];
-        self.count(old.state, false);
-        self.count(state, true);
+        self.move_count(old.state, state);
         let record = &mut self.records[at];
         record.state = state;
         record.incarnation = incarnation;
@@ -298,14 +297,12 @@ impl<P: Profile> Table<P> {
         (profile.identity(member), profile.content())
     }
 
-    /// Adds one to the number of members in `state` if `more` is true, or else subtracts one.
-    fn count(&mut self, state: Option<MemberState>, more: bool) {
-        let count = match state {
-            Some(MemberState::Alive) => &mut self.alive,
-            Some(MemberState::Suspect) => &mut self.suspects,
-            _ => return,
-        };
-        if more { *count += 1 } else { *count -= 1 }
+    /// Counts a member in the state `new` instead of `old`.
+    fn move_count(&mut self, old: Option<MemberState>, new: Option<MemberState>) {
+        self.alive -= usize::from(old == Some(MemberState::Alive));
+        self.suspects -= usize::from(old == Some(MemberState::Suspect));
+        self.alive += usize::from(new == Some(MemberState::Alive));
+        self.suspects += usize::from(new == Some(MemberState::Suspect));
     }
 
     /// Adds a member that has become `live` to the schedule and the probe order. Otherwise removes

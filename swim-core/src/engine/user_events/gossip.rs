@@ -4,7 +4,7 @@
 
 use super::UserEvents;
 use crate::engine::Engine;
-use crate::engine::dissemination::broadcast_queue::{MOST_SENT, Priority, RECEIVED, SENT};
+use crate::engine::dissemination::broadcast_queue::{MOST_SENT, Priority, RECEIVED, SENT, Urgency};
 use crate::engine::dissemination::gossip_round::GATHER;
 use crate::engine::dissemination::piggyback::MISFITS;
 use crate::engine::membership::sample::Sample;
@@ -125,7 +125,7 @@ impl<B: Body> UserEvents<B> {
     fn enqueue(&mut self, stamp: Stamp, own: bool) {
         self.queue.queued += 1;
         // Unlike with updates, the oldest goes first: other members may hold events back for it.
-        let priority = Priority::new(true, 0, u64::MAX - self.queue.queued);
+        let priority = Priority::new(Urgency::CanWait, 0, u64::MAX - self.queue.queued);
         self.requeue(priority, QueuedEvent { stamp, own, received: 0 });
     }
 
@@ -321,12 +321,12 @@ impl<P: Profile> Engine<P> {
     /// event does not fit there, events get a separate datagram.
     pub(crate) fn room_for_events(&self, left: usize) -> usize {
         let next = self.user_events.next_len(self.max_gossiped_len());
-        if wire_size::NOTICES + next <= left { left } else { self.room_beside(0, false).bytes }
+        if wire_size::NOTICES + next <= left { left } else { self.room_beside(0).bytes }
     }
 
     /// Returns the maximum bytes of an event that fits into a separate datagram.
     pub(super) fn max_gossiped_len(&self) -> usize {
-        self.room_beside(wire_size::NOTICES, false).bytes
+        self.room_beside(wire_size::NOTICES).bytes
     }
 
     /// Returns the next `fanout` members of the walk.
@@ -351,7 +351,7 @@ impl<P: Profile> Engine<P> {
         let targets = self.next_event_targets();
         let early_rounds = &mut self.user_events.queue.early_rounds;
         *early_rounds = early_rounds.saturating_sub(1);
-        let room = self.room_beside(0, false).bytes;
+        let room = self.room_beside(0).bytes;
         for &target in targets.iter() {
             self.send_batches(target, room, out);
             self.offer_events(now, target, out);

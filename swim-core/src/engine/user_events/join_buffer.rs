@@ -211,7 +211,8 @@ impl<P: Profile> Engine<P> {
         let stamp = Stamp { ltime: self.next_event_time(), ..stamp };
         let after = self.user_events.order.predecessors_of(stamp);
         self.user_events.clock = stamp.ltime;
-        self.store_event(now, Notice { stamp, after, said: Said::Whole(body) }, true, out);
+        let own = true;
+        self.store_event(now, Notice { stamp, after, said: Said::Whole(body) }, own, out);
         self.user_events.deliver(stamp);
     }
 

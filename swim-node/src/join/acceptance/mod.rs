@@ -200,15 +200,17 @@ fn unlisted(env: &Env, seeds: &SeedJoin) -> Vec<Candidate> {
             found.push(Candidate { address, name: name.map(NameHash::of), may_join });
         }
     };
+    let may_join = true;
     for address in seeds.addresses() {
-        add(address, None, true);
+        add(address, None, may_join);
     }
     for member in env.protocol.records().filter(|it| it.state == MemberState::Dead) {
-        add(member.address, Some(member.id.as_str()), true);
+        add(member.address, Some(member.id.as_str()), may_join);
     }
     // These may be from before a restart, with which this node has moved to another cluster.
+    let may_join = false;
     for member in env.unlisted.failed.iter() {
-        add(member.address(), Some(member.name()), false);
+        add(member.address(), Some(member.name()), may_join);
     }
     found
 }

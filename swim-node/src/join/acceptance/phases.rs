@@ -230,7 +230,7 @@ impl Acceptance {
         find: &mut dyn FnMut(Group) -> Vec<Candidate>,
         now: Instant,
     ) -> Vec<Question> {
-        let standing_before = (self.is_outside(), self.is_disputed());
+        let (was_outside, was_disputed) = (self.is_outside(), self.is_disputed());
         self.phase = match std::mem::replace(&mut self.phase, Phase::Listed) {
             Phase::Listed | Phase::Returned if !facts.may_ask => {
                 self.since = now;
@@ -252,14 +252,13 @@ impl Acceptance {
                 if is_rejected {
                     self.add_peers(&mut poll, MAX_PEERS, facts, find, now);
                 }
-                self.continue_poll(poll, false, facts, find, now)
+                self.continue_poll(poll, was_outside, facts, find, now)
             }
-            Phase::Confirming(poll) | Phase::Disputed(poll, _) => {
-                self.continue_poll(poll, false, facts, find, now)
+            Phase::Confirming(poll) | Phase::Disputed(poll, _) | Phase::Outside(poll, _) => {
+                self.continue_poll(poll, was_outside, facts, find, now)
             }
-            Phase::Outside(poll, _) => self.continue_poll(poll, true, facts, find, now),
         };
-        if standing_before != (self.is_outside(), self.is_disputed()) {
+        if (was_outside, was_disputed) != (self.is_outside(), self.is_disputed()) {
             self.log_phase();
         }
         let questions = self.poll_mut().map(|it| it.take_questions(now)).unwrap_or_default();

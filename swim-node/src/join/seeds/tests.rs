@@ -10,6 +10,9 @@ use crate::transport::FailureKind;
 mod silence;
 
 const OWN: u8 = 1;
+/// Values for the arguments `is_last` and `is_alone`.
+const LAST: bool = true;
+const ALONE: bool = true;
 
 fn addr(number: u8) -> SocketAddr {
     ([10, 0, 0, number], 7946).into()
@@ -58,7 +61,7 @@ fn own_name_on_debian_starts_the_cluster_at_once() {
     let now = Instant::now();
     let mut join = join_of(&["own:7946"], now);
     let found = Lookup::new("own:7946", Ok(vec![([127, 0, 1, 1], 7946).into()]));
-    assert!(!join.handle_lookup(vec![found], true, true, nobody, now));
+    assert!(!join.handle_lookup(vec![found], LAST, ALONE, nobody, now));
     assert!(join.has_joined() && join.is_seed());
 }
 
@@ -66,23 +69,23 @@ fn own_name_on_debian_starts_the_cluster_at_once() {
 fn moved_seed_is_asked_at_its_new_address() {
     let now = Instant::now();
     let mut join = seed_join(now);
-    assert!(join.handle_lookup(found(&[2]), true, true, nobody, now));
+    assert!(join.handle_lookup(found(&[2]), LAST, ALONE, nobody, now));
     assert_eq!(join.start_attempt(), [addr(2)]);
-    join.read_attempts(Some(1), true, now);
+    join.read_attempts(Some(1), ALONE, now);
     assert_eq!(join.next_timeout(), None, "the first attempt is under way");
-    join.read_attempts(Some(2), true, now);
+    join.read_attempts(Some(2), ALONE, now);
     let now = next_lookup(&mut join);
     assert!(
-        !join.handle_lookup(found(&[2]), true, true, nobody, now),
+        !join.handle_lookup(found(&[2]), LAST, ALONE, nobody, now),
         "the protocol asks again by itself"
     );
-    join.read_attempts(Some(3), true, now);
+    join.read_attempts(Some(3), ALONE, now);
     let now = next_lookup(&mut join);
-    assert!(join.handle_lookup(found(&[3]), true, true, nobody, now));
+    assert!(join.handle_lookup(found(&[3]), LAST, ALONE, nobody, now));
     assert_eq!(join.start_attempt(), [addr(3)]);
     assert_eq!(join.failed_attempts(Some(1)), Some(2));
     assert!(!join.has_joined());
-    join.read_attempts(None, false, now);
+    join.read_attempts(None, !ALONE, now);
     assert_eq!(
         (join.failed_attempts(None), join.next_timeout()),
         (None, Some(now + LOOKUP_AFTER_JOIN))
@@ -95,18 +98,18 @@ fn resolved_seeds_are_asked_before_lookup_ends() {
     let now = Instant::now();
     let mut join = join_of(&["near", "far", "dead"], now);
     let some = |seed: &str, result| vec![Lookup::new(seed, result)];
-    assert!(join.handle_lookup(some("near", Ok(vec![addr(2)])), false, true, nobody, now));
+    assert!(join.handle_lookup(some("near", Ok(vec![addr(2)])), !LAST, ALONE, nobody, now));
     assert_eq!(join.start_attempt(), [addr(2)]);
     let nothing = some("dead", Err("no such host".to_owned()));
-    assert!(!join.handle_lookup(nothing.clone(), false, true, nobody, now), "no other address");
+    assert!(!join.handle_lookup(nothing.clone(), !LAST, ALONE, nobody, now), "no other address");
     assert_eq!(join.failed_attempts(Some(1)), Some(0), "no attempt has failed so far");
-    assert!(join.handle_lookup(some("far", Ok(vec![addr(3)])), true, true, nobody, now));
+    assert!(join.handle_lookup(some("far", Ok(vec![addr(3)])), LAST, ALONE, nobody, now));
     assert_eq!(join.start_attempt(), [addr(3), addr(2)]);
     // In the next lookup, a seed keeps its addresses until its own result comes.
-    join.read_attempts(Some(2), true, now);
+    join.read_attempts(Some(2), ALONE, now);
     let now = next_lookup(&mut join);
-    assert!(!join.handle_lookup(nothing, false, true, nobody, now));
-    assert!(join.handle_lookup(some("near", Ok(vec![addr(4)])), false, true, nobody, now));
+    assert!(!join.handle_lookup(nothing, !LAST, ALONE, nobody, now));
+    assert!(join.handle_lookup(some("near", Ok(vec![addr(4)])), !LAST, ALONE, nobody, now));
     assert_eq!(join.start_attempt(), [addr(3), addr(4)]);
 }
 
@@ -115,10 +118,10 @@ fn lookup_without_address_is_one_failed_attempt() {
     let now = Instant::now();
     let mut join = join_of(&["own", "dead"], now);
     let nothing = vec![Lookup::new("dead", Err("no such host".to_owned()))];
-    assert!(!join.handle_lookup(nothing, false, true, nobody, now));
+    assert!(!join.handle_lookup(nothing, !LAST, ALONE, nobody, now));
     assert_eq!((join.failed_attempts(None), join.next_timeout()), (Some(0), None));
     let own = vec![Lookup::new("own", Ok(vec![addr(OWN)]))];
-    assert!(!join.handle_lookup(own, true, true, nobody, now));
+    assert!(!join.handle_lookup(own, LAST, ALONE, nobody, now));
     assert_eq!(join.failed_attempts(None), Some(1));
     assert_eq!(join.next_timeout(), Some(now + LOOKUP_PAUSES[0]));
 }
@@ -130,14 +133,14 @@ fn unresolved_seed_is_looked_up_for_ever() {
     let mut pauses = Vec::new();
     for attempt in 1..20 {
         let nothing = vec![Lookup::new("seeds:7946", Err("no such host".to_owned()))];
-        assert!(!join.handle_lookup(nothing, true, true, nobody, now));
+        assert!(!join.handle_lookup(nothing, LAST, ALONE, nobody, now));
         assert_eq!(join.failed_attempts(None), Some(attempt));
         let next = next_lookup(&mut join);
         pauses.push((next - now).as_secs());
         now = next;
     }
     assert_eq!(pauses[..6], [1, 2, 4, 8, 16, 16]);
-    assert!(join.handle_lookup(found(&[2]), true, true, nobody, now));
+    assert!(join.handle_lookup(found(&[2]), LAST, ALONE, nobody, now));
 }
 
 #[test]
@@ -147,9 +150,9 @@ fn name_with_many_dead_addresses_is_looked_up_rarely() {
     let (mut now, mut lookups) = (started, 1);
     while now < started + Duration::from_secs(60) {
         // Each lookup finds other addresses, so the protocol starts to count again.
-        assert!(join.handle_lookup(found(&[2 + lookups]), true, true, nobody, now));
+        assert!(join.handle_lookup(found(&[2 + lookups]), LAST, ALONE, nobody, now));
         join.start_attempt();
-        join.read_attempts(Some(2), true, now + Duration::from_secs(1));
+        join.read_attempts(Some(2), ALONE, now + Duration::from_secs(1));
         now = next_lookup(&mut join);
         lookups += 1;
     }
@@ -164,27 +167,27 @@ fn fallbacks_are_asked_after_failure_or_delay() {
         fallbacks: [vec![addr(3), addr(OWN)], vec![addr(4)]].into(),
         ..Lookup::new("srv:swim", Ok(vec![addr(2)]))
     };
-    assert!(join.handle_lookup(vec![service()], true, true, nobody, now));
+    assert!(join.handle_lookup(vec![service()], LAST, ALONE, nobody, now));
     assert_eq!(join.start_attempt(), [addr(2)]);
     let later = now + FALLBACK_DELAY;
-    assert!(!join.add_fallbacks(true, nobody, later - Duration::from_millis(1)));
+    assert!(!join.add_fallbacks(ALONE, nobody, later - Duration::from_millis(1)));
     assert_eq!(join.next_timeout(), Some(later));
-    assert!(join.add_fallbacks(true, nobody, later));
+    assert!(join.add_fallbacks(ALONE, nobody, later));
     assert_eq!(join.start_attempt(), [addr(2), addr(3)]);
     join.handle_failure(addr(2), &"refused".into(), FailureKind::NoListener, later);
-    assert!(!join.add_fallbacks(true, nobody, later), "the other may answer");
+    assert!(!join.add_fallbacks(ALONE, nobody, later), "the other may answer");
     join.handle_failure(addr(3), &"refused".into(), FailureKind::NoListener, later);
-    assert!(join.add_fallbacks(true, nobody, later));
+    assert!(join.add_fallbacks(ALONE, nobody, later));
     assert_eq!(join.start_attempt(), [addr(2), addr(3), addr(4)]);
-    join.read_attempts(Some(2), true, later);
+    join.read_attempts(Some(2), ALONE, later);
     let now = next_lookup(&mut join);
-    assert!(!join.handle_lookup(vec![service()], true, true, nobody, now), "the same addresses");
+    assert!(!join.handle_lookup(vec![service()], LAST, ALONE, nobody, now), "the same addresses");
     // After an answer, the best priority comes first again.
-    join.read_attempts(None, false, now);
+    join.read_attempts(None, !ALONE, now);
     let now = next_lookup(&mut join);
-    assert!(join.handle_lookup(vec![service()], true, false, nobody, now));
+    assert!(join.handle_lookup(vec![service()], LAST, !ALONE, nobody, now));
     assert_eq!(join.start_attempt(), [addr(2)]);
-    assert!(!join.add_fallbacks(false, nobody, now + FALLBACK_DELAY), "it has other members");
+    assert!(!join.add_fallbacks(!ALONE, nobody, now + FALLBACK_DELAY), "it has other members");
     assert_ne!(join.next_timeout(), Some(now + FALLBACK_DELAY));
 }
 
@@ -194,7 +197,7 @@ fn fallback_is_asked_if_own_address_is_best() {
     let mut join = join_of(&["srv:swim"], now);
     let fallbacks = [vec![addr(2)]].into();
     let service = Lookup { fallbacks, ..Lookup::new("srv:swim", Ok(vec![addr(OWN)])) };
-    assert!(join.handle_lookup(vec![service], true, true, nobody, now));
+    assert!(join.handle_lookup(vec![service], LAST, ALONE, nobody, now));
     assert_eq!(join.start_attempt(), [addr(2)]);
 }
 
@@ -204,7 +207,7 @@ fn own_address_does_not_resolve_failed_targets() {
     let mut join = join_of(&["srv:swim"], now);
     let own = Ok(vec![addr(OWN)]);
     let lookup = Lookup { failed: Some("no answer".to_owned()), ..Lookup::new("srv:swim", own) };
-    assert!(!join.handle_lookup(vec![lookup], true, true, nobody, now));
+    assert!(!join.handle_lookup(vec![lookup], LAST, ALONE, nobody, now));
     assert!(!join.has_joined(), "other seeds may run at the targets without an address");
 }
 
@@ -212,19 +215,19 @@ fn own_address_does_not_resolve_failed_targets() {
 fn seeds_are_looked_up_when_all_members_are_lost() {
     let now = Instant::now();
     let mut join = seed_join(now);
-    assert!(join.handle_lookup(found(&[2]), true, true, nobody, now));
-    join.read_attempts(None, false, now);
+    assert!(join.handle_lookup(found(&[2]), LAST, ALONE, nobody, now));
+    join.read_attempts(None, !ALONE, now);
     let now = next_lookup(&mut join);
-    assert!(!join.handle_lookup(found(&[2]), true, false, |_| true, now));
-    join.read_attempts(None, false, now);
+    assert!(!join.handle_lookup(found(&[2]), LAST, !ALONE, |_| true, now));
+    join.read_attempts(None, !ALONE, now);
     assert_eq!(join.next_timeout(), Some(now + LOOKUP_IN_CLUSTER));
-    join.read_attempts(None, true, now);
+    join.read_attempts(None, ALONE, now);
     let lost = now;
     let now = next_lookup(&mut join);
     assert!((LOOKUP_AFTER_LOSS..=2 * LOOKUP_AFTER_LOSS).contains(&(now - lost)));
-    assert!(join.handle_lookup(found(&[2, 3]), true, true, |at| *at == addr(2), now));
+    assert!(join.handle_lookup(found(&[2, 3]), LAST, ALONE, |at| *at == addr(2), now));
     assert_eq!(join.start_attempt(), [addr(2), addr(3)], "another node may be at addr(2)");
-    join.read_attempts(Some(1), true, now);
+    join.read_attempts(Some(1), ALONE, now);
     assert_eq!(join.next_timeout(), Some(now + LOOKUP_ALONE));
 }
 
@@ -233,12 +236,12 @@ fn usual_lookups_return_after_isolation() {
     let now = Instant::now();
     let mut join = join_of(&["mdns:lab"], now);
     let lookup = vec![Lookup::new("mdns:lab", Ok(vec![addr(2)]))];
-    assert!(join.handle_lookup(lookup, true, true, nobody, now));
-    join.read_attempts(None, false, now);
+    assert!(join.handle_lookup(lookup, LAST, ALONE, nobody, now));
+    join.read_attempts(None, !ALONE, now);
     assert_eq!(join.next_timeout(), Some(now + LOOKUP_ON_SEGMENT));
-    join.read_attempts(None, true, now);
+    join.read_attempts(None, ALONE, now);
     assert!(join.next_timeout() <= Some(now + LOOKUP_ALONE));
-    join.read_attempts(None, false, now);
+    join.read_attempts(None, !ALONE, now);
     assert!(join.next_timeout() >= Some(now + LOOKUP_ON_SEGMENT / 2));
 }
 
@@ -248,7 +251,7 @@ fn link_local_seed_matches_its_member() {
     let mut join = join_of(&["[fe80::2%eth0]:7946"], now);
     let [seed, member] = ["[fe80::2%7]:7946", "[fe80::2]:7946"].map(|text| text.parse().unwrap());
     let lookup = vec![Lookup::new("[fe80::2%eth0]:7946", Ok(vec![seed]))];
-    assert!(join.handle_lookup(lookup, true, true, nobody, now));
+    assert!(join.handle_lookup(lookup, LAST, ALONE, nobody, now));
     assert!(join.has_address(&member) && join.has_address(&seed));
 }
 
@@ -268,18 +271,18 @@ fn seed_starts_cluster_without_other_seeds() {
     ] {
         let seeds: Vec<&str> = found.iter().map(|found| found.seed.as_str()).collect();
         let mut join = join_of(&seeds, now);
-        join.handle_lookup(found, true, true, nobody, now);
+        join.handle_lookup(found, LAST, ALONE, nobody, now);
         join.handle_timeout(deadline - Duration::from_millis(1));
         assert!(!join.has_joined() && join.next_timeout() <= Some(deadline));
-        let unanswered = join.unanswered(true);
+        let unanswered = join.unanswered(ALONE);
         join.handle_timeout(deadline);
         assert!(join.has_joined() && !unanswered.is_empty());
-        assert_eq!(join.unanswered(true), unanswered, "it is still without other members");
-        assert!(join.unanswered(false).is_empty());
+        assert_eq!(join.unanswered(ALONE), unanswered, "it is still without other members");
+        assert!(join.unanswered(!ALONE).is_empty());
         assert_eq!(join.start_attempt(), asked, "it goes on asking");
     }
     let mut join = seed_join(now);
-    join.handle_lookup(vec![dead], true, true, nobody, now);
+    join.handle_lookup(vec![dead], LAST, ALONE, nobody, now);
     join.handle_timeout(deadline);
     assert!(!join.has_joined(), "it is no seed");
 }
@@ -288,7 +291,7 @@ fn seed_starts_cluster_without_other_seeds() {
 fn rejection_by_load_balancer_counts_for_minutes() {
     let now = Instant::now();
     let mut join = seed_join(now);
-    join.handle_lookup(found(&[OWN, 2]), true, true, nobody, now);
+    join.handle_lookup(found(&[OWN, 2]), LAST, ALONE, nobody, now);
     join.handle_failure(addr(2), &"another key".into(), FailureKind::Unreadable, now);
     for seconds in (20..=300).step_by(20) {
         let later = now + Duration::from_secs(seconds);
@@ -307,11 +310,11 @@ fn slow_lookup_does_not_use_up_answer_timeout() {
     let later = now + ANSWER_TIMEOUT;
     let mut join = join_of(&["10.0.0.1:7946", "slow:7946"], now);
     let own = vec![Lookup::new("10.0.0.1:7946", Ok(vec![addr(OWN)]))];
-    join.handle_lookup(own, false, true, nobody, now);
+    join.handle_lookup(own, !LAST, ALONE, nobody, now);
     join.handle_timeout(later);
     assert!(!join.has_joined(), "no seed was asked");
     let slow = vec![Lookup::new("slow:7946", Ok(vec![addr(2)]))];
-    assert!(join.handle_lookup(slow, true, true, nobody, later));
+    assert!(join.handle_lookup(slow, LAST, ALONE, nobody, later));
     assert_eq!(join.next_timeout(), Some(later + ANSWER_TIMEOUT));
 }
 
@@ -319,9 +322,9 @@ fn slow_lookup_does_not_use_up_answer_timeout() {
 fn failed_lookup_keeps_last_addresses() {
     let now = Instant::now();
     let mut join = seed_join(now);
-    assert!(join.handle_lookup(found(&[2]), true, true, nobody, now));
+    assert!(join.handle_lookup(found(&[2]), LAST, ALONE, nobody, now));
     let failed = vec![Lookup::new("seeds:7946", Err("no answer".to_owned()))];
-    assert!(!join.handle_lookup(failed, true, true, nobody, now));
+    assert!(!join.handle_lookup(failed, LAST, ALONE, nobody, now));
     assert!(join.has_address(&addr(2)));
     assert_eq!(join.start_attempt(), [addr(2)]);
 }
@@ -330,17 +333,17 @@ fn failed_lookup_keeps_last_addresses() {
 fn single_node_repeats_its_warning() {
     let now = Instant::now();
     let mut join = seed_join(now);
-    join.handle_lookup(found(&[OWN, 2]), true, true, nobody, now);
+    join.handle_lookup(found(&[OWN, 2]), LAST, ALONE, nobody, now);
     let started = now + ANSWER_TIMEOUT;
     join.handle_timeout(started);
     let mut warnings = 0;
     for seconds in (10..=600).step_by(10) {
         let (at, last) = (started + Duration::from_secs(seconds), join.next_warning);
-        join.handle_lookup(found(&[OWN, 2]), true, true, nobody, at);
+        join.handle_lookup(found(&[OWN, 2]), LAST, ALONE, nobody, at);
         warnings += usize::from(join.next_warning != last);
     }
     assert_eq!(warnings, 10);
-    join.handle_lookup(found(&[OWN, 2]), true, false, nobody, started);
+    join.handle_lookup(found(&[OWN, 2]), LAST, !ALONE, nobody, started);
     assert_eq!(join.next_warning, None, "another member has joined");
 }
 
@@ -353,7 +356,7 @@ fn unanswered_seeds_are_listed_with_reasons() {
         Lookup::new("two:7946", Ok(vec![addr(3), addr(4)])),
         Lookup::new("own:1", Ok(vec![addr(OWN)])),
     ];
-    join.handle_lookup(found, false, true, nobody, now);
+    join.handle_lookup(found, !LAST, ALONE, nobody, now);
     join.note_failure(addr(2), &"refused".into());
     join.note_failure(addr(4), &"unreachable".into());
     assert_eq!(
@@ -367,12 +370,12 @@ fn unanswered_seeds_are_listed_with_reasons() {
 fn only_seed_repeats_its_lookup() {
     let now = Instant::now();
     let mut join = seed_join(now);
-    assert!(!join.handle_lookup(found(&[OWN]), true, true, nobody, now));
+    assert!(!join.handle_lookup(found(&[OWN]), LAST, ALONE, nobody, now));
     assert_eq!(join.failed_attempts(None), None);
-    join.read_attempts(None, true, now);
+    join.read_attempts(None, ALONE, now);
     let next = join.next_timeout().expect("another lookup");
     assert!(join.handle_timeout(next).is_some());
-    assert!(join.handle_lookup(found(&[OWN, 2]), true, true, nobody, next));
+    assert!(join.handle_lookup(found(&[OWN, 2]), LAST, ALONE, nobody, next));
     assert_eq!(join.start_attempt(), [addr(2)]);
     assert!(join.has_joined(), "the join stays successful");
 }
@@ -381,24 +384,24 @@ fn only_seed_repeats_its_lookup() {
 fn joined_node_asks_only_unknown_seeds() {
     let now = Instant::now();
     let mut join = seed_join(now);
-    assert!(join.handle_lookup(found(&[2]), true, true, nobody, now));
+    assert!(join.handle_lookup(found(&[2]), LAST, ALONE, nobody, now));
     join.remember_answer(addr(2), now);
     join.live_members = 1_000_000;
-    join.read_attempts(None, false, now);
+    join.read_attempts(None, !ALONE, now);
     assert!(join.start_attempt().is_empty());
     assert!(join.handle_timeout(now + LOOKUP_AFTER_JOIN).is_some());
     let member = |at: &SocketAddr| *at == addr(3);
     assert!(
-        !join.handle_lookup(found(&[OWN, 2, 3]), true, false, member, now),
+        !join.handle_lookup(found(&[OWN, 2, 3]), LAST, !ALONE, member, now),
         "answered before, or members"
     );
-    assert!(join.handle_lookup(found(&[2, 3, 4]), true, false, member, now));
+    assert!(join.handle_lookup(found(&[2, 3, 4]), LAST, !ALONE, member, now));
     assert_eq!(join.start_attempt(), [addr(4)]);
-    join.read_attempts(Some(2), false, now);
+    join.read_attempts(Some(2), !ALONE, now);
     assert_eq!(join.failed_attempts(Some(2)), None, "not a failure of this node");
     assert_eq!(join.next_timeout(), Some(now + LOOKUP_IN_CLUSTER));
     assert!(
-        join.handle_lookup(found(&[2, 3]), true, false, member, now),
+        join.handle_lookup(found(&[2, 3]), LAST, !ALONE, member, now),
         "no address is left to ask"
     );
     assert!(join.start_attempt().is_empty());
@@ -409,13 +412,13 @@ fn successors_cause_few_lookups_and_requests() {
     let now = Instant::now();
     let mut join = seed_join(now);
     let seeds = [2, 3, 4, 5, 6];
-    join.handle_lookup(found(&seeds), true, true, nobody, now);
-    join.read_attempts(None, false, now);
+    join.handle_lookup(found(&seeds), LAST, ALONE, nobody, now);
+    join.read_attempts(None, !ALONE, now);
     join.handle_successor(now);
     assert_eq!(next_lookup(&mut join), now);
-    assert!(join.handle_lookup(found(&seeds), true, false, |_| true, now));
+    assert!(join.handle_lookup(found(&seeds), LAST, !ALONE, |_| true, now));
     assert_eq!(join.start_attempt().len(), SEEDS_AFTER_SUCCESSOR);
-    join.read_attempts(None, false, now);
+    join.read_attempts(None, !ALONE, now);
 
     let usual = join.next_timeout();
     join.handle_successor(now + LOOKUP_ALONE / 2);
@@ -429,12 +432,12 @@ fn eight_members_ask_a_load_balancer_again() {
     let now = Instant::now();
     for (members, expected) in [(4, 1_000..=1_000), (80, 70..=130)] {
         let mut join = seed_join(now);
-        join.handle_lookup(found(&[2]), true, true, nobody, now);
+        join.handle_lookup(found(&[2]), LAST, ALONE, nobody, now);
         join.remember_answer(addr(2), now);
         join.live_members = members;
         let asks = |_: &u32| {
-            join.read_attempts(None, false, now);
-            join.handle_lookup(found(&[2]), true, false, nobody, now)
+            join.read_attempts(None, !ALONE, now);
+            join.handle_lookup(found(&[2]), LAST, !ALONE, nobody, now)
         };
         let asked = (0..1_000).filter(asks).count();
         assert!(expected.contains(&asked), "{asked} of {members}");
@@ -447,8 +450,8 @@ fn load_balancer_is_asked_at_changing_intervals() {
     let mut join = seed_join(now);
     let mut pauses = std::collections::BTreeSet::new();
     for round in 0..5 {
-        assert!(join.handle_lookup(found(&[2]), true, round == 0, nobody, now));
-        join.read_attempts(None, false, now);
+        assert!(join.handle_lookup(found(&[2]), LAST, round == 0, nobody, now));
+        join.read_attempts(None, !ALONE, now);
         join.remember_answer(addr(2), now);
         let next = next_lookup(&mut join);
         assert!(pauses.insert(next - now) && next <= now + LOOKUP_AFTER_JOIN, "{pauses:?}");
@@ -464,13 +467,13 @@ fn newest_answering_address_is_remembered() {
     let addresses: Vec<SocketAddr> = ports.map(|port| ([10, 0, 0, 2], port).into()).collect();
     let newest = *addresses.last().unwrap();
     let lookup = |addresses| vec![Lookup::new("seeds:7946", Ok(addresses))];
-    assert!(join.handle_lookup(lookup(addresses.clone()), true, true, nobody, now));
+    assert!(join.handle_lookup(lookup(addresses.clone()), LAST, ALONE, nobody, now));
     for address in addresses {
         join.remember_answer(address, now);
     }
     join.live_members = 1_000_000;
-    join.read_attempts(None, false, now);
-    assert!(!join.handle_lookup(lookup(vec![newest]), true, false, nobody, now), "no new address");
+    join.read_attempts(None, !ALONE, now);
+    assert!(!join.handle_lookup(lookup(vec![newest]), LAST, !ALONE, nobody, now), "no new address");
     assert!(join.start_attempt().is_empty());
 }
 
@@ -479,9 +482,9 @@ fn join_during_a_lookup_repeats_it_soon() {
     let now = Instant::now();
     let mut join = seed_join(now);
     // Another member joins this node before the name of the seed turns out to have no address.
-    join.read_attempts(None, false, now);
+    join.read_attempts(None, !ALONE, now);
     let missing = vec![Lookup::new("seeds:7946", Err("no such name".to_owned()))];
-    join.handle_lookup(missing, true, false, nobody, now);
-    join.read_attempts(None, false, now);
+    join.handle_lookup(missing, LAST, !ALONE, nobody, now);
+    join.read_attempts(None, !ALONE, now);
     assert_eq!(join.next_timeout(), Some(now + LOOKUP_AFTER_JOIN));
 }

@@ -448,6 +448,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         self.detection.contacts.record_sender(relay);
         self.detection.receive_clock.record_answer(now);
-        self.detection.stream_fallback.record_answer(false);
+        let by_stream = false;
+        self.detection.stream_fallback.record_answer(by_stream);
     }
 }

@@ -129,7 +129,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };
         if is_crash && !report.is_confirmed {
             report.is_confirmed = true;
-            self.gossiper().enqueue(now, member, None, false);
+            self.gossiper().enqueue(now, member, None);
         }
         is_crash
     }
@@ -155,7 +155,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         self.start_suspicion(now, member, probe.seq, no_accusers, cause(Reason::Rumor));
         self.mark_gone(now, member, MemberState::Dead, record.incarnation, cause(Reason::Crashed));
         if !report.is_confirmed {
-            self.gossiper().enqueue(now, member, None, false);
+            self.gossiper().enqueue(now, member, None);
         }
         true
     }

@@ -76,7 +76,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     ) {
         self.start_waiting(now, member, role);
         if !self.detection.suspicions.has_confirmed_report(member) {
-            self.gossiper().enqueue(now, member, age, false);
+            self.gossiper().enqueue(now, member, age);
         }
     }
 

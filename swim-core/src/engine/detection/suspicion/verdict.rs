@@ -163,7 +163,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let first_accuser = suspicion.confirmations.accusers.iter().next().map(|(it, _)| it);
         let by = if reason == Reason::Crashed { Some(self.cx.table.me) } else { first_accuser };
         self.mark_gone(now, member, MemberState::Dead, record.incarnation, Cause { by, reason });
-        self.gossiper().enqueue(now, member, Some(0), false);
+        self.gossiper().enqueue(now, member, Some(0));
         // The member may still run, and can refute only a death that it receives.
         if is_finder && self.cx.config.mechanisms.buddy {
             self.gossiper().send_record(member, Dest::Member(member));

@@ -15,11 +15,11 @@ fn late_name_gets_the_whole_wait() {
         let start = Instant::now();
         let mut join = join_of(seeds, start);
         let lookups = seeds.iter().copied().map(unresolved).collect();
-        join.handle_lookup(lookups, true, true, nobody, start);
+        join.handle_lookup(lookups, LAST, ALONE, nobody, start);
         let late = start + Duration::from_secs(late_by);
-        join.handle_lookup(found(&[OWN, 2]), true, true, nobody, late);
+        join.handle_lookup(found(&[OWN, 2]), LAST, ALONE, nobody, late);
         // Further addresses of that name prolong nothing.
-        join.handle_lookup(found(&[OWN, 3]), true, true, nobody, late + ANSWER_TIMEOUT / 2);
+        join.handle_lookup(found(&[OWN, 3]), LAST, ALONE, nobody, late + ANSWER_TIMEOUT / 2);
         join.handle_timeout(late + ANSWER_TIMEOUT - Duration::from_millis(1));
         assert!(!join.has_joined(), "{seeds:?}");
         join.handle_timeout(late + ANSWER_TIMEOUT);
@@ -33,11 +33,11 @@ fn unresolved_name_of_another_seed_is_silent() {
         let start = Instant::now();
         let mut join = join_of(seeds, start);
         let lookups = seeds.iter().copied().map(unresolved).collect();
-        join.handle_lookup(lookups, true, true, nobody, start);
+        join.handle_lookup(lookups, LAST, ALONE, nobody, start);
         join.handle_timeout(start + ANSWER_TIMEOUT);
         assert!(join.has_joined());
         assert_eq!((join.has_silent_seeds(), join.silent_seeds().count()), (silent > 0, silent));
-        join.handle_lookup(found(&[OWN]), true, true, nobody, start + ANSWER_TIMEOUT);
+        join.handle_lookup(found(&[OWN]), LAST, ALONE, nobody, start + ANSWER_TIMEOUT);
         assert!(!join.has_silent_seeds(), "the name has no other host");
     }
 }
@@ -47,7 +47,7 @@ fn refusal_in_one_ip_version_ends_the_silence() {
     let (start, ipv6) = (Instant::now(), "[fd00::2]:7946".parse().unwrap());
     let mut join = seed_join(start);
     let addresses = Lookup::new("seeds:7946", Ok(vec![addr(OWN), addr(2), ipv6]));
-    join.handle_lookup(vec![addresses], true, true, nobody, start);
+    join.handle_lookup(vec![addresses], LAST, ALONE, nobody, start);
     let now = start + ANSWER_TIMEOUT;
     join.handle_timeout(now);
     assert!(join.has_silent_seeds());
@@ -61,7 +61,7 @@ fn refusal_in_one_ip_version_ends_the_silence() {
 fn seed_that_is_put_off_starts_no_cluster() {
     let start = Instant::now();
     let mut join = seed_join(start);
-    join.handle_lookup(found(&[OWN, 2]), true, true, nobody, start);
+    join.handle_lookup(found(&[OWN, 2]), LAST, ALONE, nobody, start);
     join.postpone_cluster_start(start + ANSWER_TIMEOUT / 2);
     join.handle_timeout(start + ANSWER_TIMEOUT);
     assert!(!join.has_joined());
@@ -83,9 +83,9 @@ fn one_of_short_and_full_name_is_enough() {
         let start = Instant::now();
         let mut join = join_of(&[own, other], start);
         let lookups = vec![Lookup::new(own, Ok(vec![addr(OWN)])), unresolved(other)];
-        join.handle_lookup(lookups, true, true, nobody, start);
+        join.handle_lookup(lookups, LAST, ALONE, nobody, start);
         assert_eq!(join.has_joined(), is_enough, "{other}");
         join.handle_timeout(start + ANSWER_TIMEOUT);
-        assert_eq!([!join.has_silent_seeds(), join.unanswered(true).is_empty()], [is_enough; 2]);
+        assert_eq!([!join.has_silent_seeds(), join.unanswered(ALONE).is_empty()], [is_enough; 2]);
     }
 }
