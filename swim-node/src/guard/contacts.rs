@@ -132,11 +132,7 @@ impl Contacts {
     }
 
     /// Removes the addresses without a member, when there are many. O(1) amortized.
-    pub(crate) fn remove_unused(
-        &mut self,
-        members: usize,
-        is_member: impl Fn(&SocketAddr) -> bool,
-    ) {
+    pub(crate) fn prune(&mut self, members: usize, is_member: impl Fn(&SocketAddr) -> bool) {
         if self.by_address.len() > 2 * members + SLACK {
             self.by_address.retain(|(address, _)| is_member(address));
         }
@@ -208,7 +204,7 @@ mod tests {
         contacts.record_datagram(&member, now);
         for port in 2..=100 {
             contacts.record_stream(([127, 0, 0, 1], port).into(), stream(None, now));
-            contacts.remove_unused(1, |address| *address == member);
+            contacts.prune(1, |address| *address == member);
             assert!(contacts.by_address.len() <= 2 + SLACK);
         }
         assert!(contacts.of(&member, now).heard.is_some());

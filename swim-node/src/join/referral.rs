@@ -143,12 +143,7 @@ impl Referrals {
 
     /// Sends a join request to the member. Returns false if the seed has referred this node before,
     /// as in its answer to a repeated request.
-    pub(super) fn send_request(
-        &mut self,
-        env: &Env,
-        outbox: &mut Outbox,
-        referral: Referral,
-    ) -> bool {
+    pub(super) fn ask(&mut self, env: &Env, outbox: &mut Outbox, referral: Referral) -> bool {
         let Referral { seed, member, .. } = referral;
         if self.by_seed.contains_key(&seed) || self.by_seed.len() == MAX_FOLLOWED {
             return false;

@@ -190,12 +190,7 @@ impl MemberView {
 
     /// Follows a change of the record at the system time `time`. A member with a new term counts as
     /// live only from now on.
-    pub(super) fn apply_record(
-        &mut self,
-        member: &MemberRecord,
-        has_new_term: bool,
-        time: SystemTime,
-    ) {
+    pub(super) fn update(&mut self, member: &MemberRecord, has_new_term: bool, time: SystemTime) {
         let has_restarted = has_restarted(self.incarnation, member.incarnation);
         self.presence.record_change(member.last_update, [self.state, member.state], has_restarted);
         if has_new_term {
