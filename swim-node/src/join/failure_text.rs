@@ -12,8 +12,8 @@ pub(super) const NOT_ASKED: &str = "not asked so far, because too many streams a
 pub(super) const PUT_OFF: &str =
     "it runs, but is still checking this agent, or its own members after an outage";
 
-/// Explains the failure at a link-local address without its interface, an invalid argument. A node
-/// that is bound to a link-local address needs no interface.
+/// Returns `why`, except for an invalid argument at a link-local address: then the reason says that
+/// the interface is missing. Only a node that is bound to a link-local address needs none.
 pub(super) fn explain_failure(to: SocketAddr, why: &NoAnswer) -> NoAnswer {
     match to {
         SocketAddr::V6(to)

@@ -15,7 +15,8 @@ use crate::outbox::Outbox;
 use crate::transport::{FailureKind, StreamFailure};
 
 impl Joiner {
-    /// Handles the end of any stream that this node has opened.
+    /// Closes the request to `to`, because a stream of this node has ended. If a referral to `to`
+    /// is still open, asks its seed again. Passes a `failure` on to the joins.
     pub(crate) fn handle_stream_end(
         &mut self,
         env: &mut Env,
@@ -29,7 +30,8 @@ impl Joiner {
         let Some(StreamFailure { kind, reason }) = failure else { return };
         self.reachability.handle_no_answer(env, to);
         let is_plain = env.transport.authenticated_names(to).is_none();
-        // An agent with QUIC has no TCP port, or answers there in TLS. A datagram makes it log why.
+        // An agent with QUIC has no TCP port, or answers there in TLS. So send an empty datagram,
+        // which makes such an agent log why the join fails.
         let may_use_quic = matches!(kind, FailureKind::NoListener | FailureKind::Rejected);
         if may_use_quic && was_request && is_plain {
             outbox.send_empty(to);
@@ -37,7 +39,7 @@ impl Joiner {
         self.handle_failure(env, to, reason, *kind);
     }
 
-    /// Handles a request that brought no usable answer.
+    /// Passes a failed request to the joins, and sends the requests that are due because of it.
     pub(crate) fn handle_failure(
         &mut self,
         env: &mut Env,
@@ -55,7 +57,8 @@ impl Joiner {
         }
     }
 
-    /// Passes a failure to each join. Returns whether a call of `join` needs other addresses now.
+    /// Closes a request, and passes its failure to the seeds and the calls. A possible rejection by
+    /// a seed or a former member can start a poll. Returns whether calls need other addresses.
     pub(super) fn note_failure(
         &mut self,
         to: SocketAddr,
@@ -66,8 +69,8 @@ impl Joiner {
         let why = &explain_failure(to, why);
         self.requests.open.remove(&to);
         self.has_unanswered |= kind.was_connected();
-        let is_own_cluster = self.seeds.is_asking(&to) || self.rejoin.asking().contains(&to);
-        if is_own_cluster && self.seeds.may_be_rejection(kind, why) {
+        let is_seed_or_former = self.seeds.is_asking(&to) || self.rejoin.asking().contains(&to);
+        if is_seed_or_former && self.seeds.may_be_rejection(kind, why) {
             self.acceptance.handle_running_peer(to, now);
         }
         self.seeds.handle_failure(to, why, kind, now);
@@ -75,7 +78,8 @@ impl Joiner {
     }
 
     /// Returns whether a packet is this node's own join request, which a load balancer or NAT has
-    /// sent back. An answer would complete the join although no other node is there.
+    /// sent back, and notes that for the seeds. The caller must not answer such a request: the
+    /// answer would complete the join although no other node is there.
     pub(crate) fn note_own_request(&mut self, env: &Env, messages: &Messages<'_>) -> bool {
         let own = env.protocol.local_record();
         let own_name = own.id.as_str();

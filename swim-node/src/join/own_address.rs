@@ -39,9 +39,9 @@ impl OwnAddress {
         self.is_reached_at(address) || (address.port() == self.bound.port() && is_on_host)
     }
 
-    /// Returns whether an address of a seed is only this host's entry for its own name, as Debian
-    /// writes it into the hosts file. The node need not listen there. A node with another loopback
-    /// address shares this host with others, and one of them may.
+    /// Returns whether a seed has this host's name, and `address` is only the 127.0.1.1 that Debian
+    /// writes for that name into the hosts file. False if the node is bound to a loopback address
+    /// other than 127.0.0.1: other nodes share this host then, and one may listen there.
     pub(crate) fn is_own_hosts_entry(&self, seed: &str, address: &SocketAddr) -> bool {
         let bound = self.bound.ip().to_canonical();
         address.ip() == Ipv4Addr::new(127, 0, 1, 1)

@@ -35,11 +35,13 @@ pub(crate) struct OwnPort {
     state: State,
     /// The members that have reached the port since it was last `Open`.
     reached_by: Vec<SocketAddr>,
-    /// When the report of this node's death is due. Without one, a bridge keeps the node alive.
+    /// When the report of this node's death is due. If none comes, a *bridge* keeps the node alive:
+    /// a member that reaches it, and answers for it to the others.
     verdict_due: Option<Instant>,
 }
 
 impl OwnPort {
+    /// Counts a refutation of this node. The second one puts the port in doubt.
     pub(super) fn record_refutation(&mut self) {
         match self.state {
             State::Open => self.state = State::Accused,
@@ -48,7 +50,8 @@ impl OwnPort {
         }
     }
 
-    /// Records that a member gets no answer at the advertised address.
+    /// Records that a member gets no answer at the advertised address, and drops its earlier pings.
+    /// A port that is in doubt or closed then counts as closed for [`CLOSED_LIFETIME`].
     pub(super) fn record_no_answer(&mut self, env: &Env, member: SocketAddr) {
         let now = env.now;
         if self.state == State::InDoubt {

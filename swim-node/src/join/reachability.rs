@@ -1,5 +1,5 @@
 //! Asks a member whether it lists this node and reaches it at its advertised address. The join is
-//! complete after the first "yes".
+//! complete, and the question is *settled*, after the first "yes".
 //!
 //! Each join request contains the question, so a member that rejects this node can say why. After
 //! the join, this node repeats the question until the member has pinged it. Together with the
@@ -85,7 +85,8 @@ impl ReachabilityQuestion {
         self.is_settled && self.unreached(now).is_none()
     }
 
-    /// Returns why the latest member that was asked does not reach this node.
+    /// Returns why the member that was last asked does not reach this node. An old "no" counts only
+    /// while this node still asks.
     pub(crate) fn unreached(&self, now: Instant) -> Option<&Unreached> {
         let (unreached, _) = self.unreached.as_ref()?;
         let is_current = self.next_question.is_some() || self.has_recent_no(now);
@@ -103,7 +104,8 @@ impl ReachabilityQuestion {
         reason == Some(UnreachedReason::NoAnswer) && self.has_recent_no(now)
     }
 
-    /// Notes that `member` answers the join. A node that `is_ready` already stays so.
+    /// Makes the question to `member` due, which has answered the join, unless it is settled or
+    /// under way. This node then needs a "yes" to become ready, unless it `is_ready` already.
     pub(super) fn handle_join(&mut self, member: SocketAddr, is_ready: bool, now: Instant) {
         if self.is_settled || self.member.is_some() {
             return;
@@ -116,7 +118,8 @@ impl ReachabilityQuestion {
         self.next_question = Some(now);
     }
 
-    /// Notes that this node has refuted an accusation.
+    /// Counts a refutation of this node. If its port is in doubt and no question is scheduled,
+    /// makes a question to a random member due.
     pub(crate) fn handle_refutation(&mut self, env: &mut Env) {
         self.port.record_refutation();
         if self.port.needs_question()
@@ -130,7 +133,8 @@ impl ReachabilityQuestion {
         }
     }
 
-    /// Notes that the probe of the member `name` has arrived.
+    /// Notes that the probe of the member `name` has reached this node, which can end the doubts
+    /// about its port. The probe of a member that is not live here ends them at once.
     #[inline]
     pub(crate) fn handle_ping(&mut self, env: &Env, name: &str) {
         // Before the first "yes", a probe may go to the address of this node's last run.
@@ -149,7 +153,8 @@ impl ReachabilityQuestion {
         }
     }
 
-    /// Notes that others reach this node's port. A join still needs its "yes".
+    /// Drops the doubts about this node's port. A question that they have caused counts as answered
+    /// with "yes", unless the join still needs a real answer.
     pub(super) fn handle_open_port(&mut self) {
         let was_in_doubt = self.port.needs_question();
         self.port = OwnPort::default();
@@ -167,7 +172,7 @@ impl ReachabilityQuestion {
         self.next_question = self.next_question.map(|at| at.min(now + FAILURE_PAUSE));
     }
 
-    /// Returns the member to ask, if the question is due.
+    /// If the question is due, returns the member to ask, and starts the timeout for its answer.
     fn start_question(&mut self, now: Instant) -> Option<SocketAddr> {
         self.next_question.take_if(|at| *at <= now)?;
         self.next_question = Some(now + ANSWER_TIMEOUT);
@@ -203,8 +208,8 @@ impl ReachabilityQuestion {
         }
     }
 
-    /// Stores and logs a "no", and schedules the next question. That goes to `other`, if there is
-    /// another member that may reach this node.
+    /// Stores and logs a "no", and schedules the next question, to `other` if there is one. Ignores
+    /// the "no" of any other member than the one that is being asked.
     fn handle_unreached(&mut self, unreached: Unreached, other: Option<SocketAddr>, now: Instant) {
         match self.member {
             Some(member) if member != unreached.member => return,
@@ -230,10 +235,11 @@ impl ReachabilityQuestion {
     }
 
     /// Handles the ack of the ping that follows the question. If the question is still open, the
-    /// member is an older agent that ignores it, and the ack counts as a "yes".
+    /// member is an older agent that ignores it. The ack then counts as a "yes", unless another
+    /// member has recently got no answer from this node.
     pub(super) fn handle_ack(&mut self, env: &mut Env, member: SocketAddr) {
         if self.is_unanswered(env.now) {
-            // An older member cannot disprove the "no" of another one.
+            // An older agent cannot disprove the "no" of another member, so ask the next member.
             self.handle_no_answer(env, member);
         } else if self.awaits(member) {
             log!(DEBUG, %member, "an older agent does not say whether it reaches this agent");
@@ -263,17 +269,19 @@ impl ReachabilityQuestion {
         }
     }
 
-    /// Asks whether others reach this node, if the question is due.
+    /// Asks a member whether it reaches this node, if the question is due. If the last question has
+    /// timed out, schedules one to another member instead.
     pub(super) fn handle_timeout(&mut self, env: &mut Env, outbox: &mut Outbox) {
-        // The last question has timed out, if it is still open.
+        // A question that is still open at this time has timed out.
         if self.next_question.is_some_and(|at| at <= env.now)
             && let Some(member) = self.member
         {
             self.handle_no_answer(env, member);
         }
         let Some(mut member) = self.start_question(env.now) else { return };
-        // The member may have moved. Two hosts can start with the same address of a network bridge,
-        // so its old address could lead to this node itself.
+        // Replace a member that is no longer live at its address, because it may have moved. Two
+        // hosts can start with the same address of a network bridge, so the member's old address
+        // could lead to this node itself.
         let is_gone = || self.seed != Some(member) && !has_live_member(&env.protocol, &member);
         if !self.is_settled && is_gone() {
             member = other_member(env, member).or(self.seed).unwrap_or(member);
@@ -291,8 +299,9 @@ impl ReachabilityQuestion {
         }
     }
 
-    /// Handles the answer of a member that lists a node of this name at `listed_addr`. Returns the
-    /// reason if the member rejects the join.
+    /// Handles the answer of a member that lists a node of this name at `listed_addr`: settles the
+    /// question, or schedules the next one. A settled question only notes who has reached this
+    /// node, unless the port is in doubt. Returns the reason if the member rejects the join.
     pub(super) fn handle_answer(
         &mut self,
         env: &mut Env,
@@ -322,7 +331,8 @@ impl ReachabilityQuestion {
             }
             Reachability::Pending => {
                 log!(DEBUG, "{from} checks whether it reaches this agent at {advertise_addr}");
-                // A load balancer could pass each question to another member.
+                // If no member has the address, it may be a load balancer that passes each question
+                // to another member. So ask a member at its own address next.
                 let is_listed = has_live_member(&env.protocol, &from);
                 let listed = if is_listed { None } else { other_member(env, from) };
                 self.handle_pending(from, listed, env.now);
@@ -335,8 +345,8 @@ impl ReachabilityQuestion {
         None
     }
 
-    /// Handles a member that has reached this node while its port is in doubt. That member may be
-    /// behind the same firewall, so the next question goes to another one.
+    /// Counts a member that has reached this node while its port is in doubt. Unless that ends the
+    /// doubt, another member is asked next, because this one may be behind the same firewall.
     fn handle_arrived_ping(&mut self, env: &mut Env, from: SocketAddr) {
         // The member that found the port closed is asked first, unless it is silent by now. A
         // question to a silent member would hold up those to all others.
@@ -351,7 +361,8 @@ impl ReachabilityQuestion {
         }
     }
 
-    /// Handles a "no". Returns its description if the join has failed because of it.
+    /// Stores a "no". If the member got no answer, that also counts against the port, and another
+    /// member is asked next. Returns the description of the "no" if it rejects the join.
     fn handle_negative_answer(&mut self, env: &mut Env, unreached: Unreached) -> Option<String> {
         let Unreached { member, reason, .. } = unreached;
         let why = unreached.describe("it");

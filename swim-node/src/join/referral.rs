@@ -59,8 +59,9 @@ pub(crate) struct Referrer {
 }
 
 impl Referrer {
-    /// Returns the referral that answers a join request, or `None` if the list has to. The record
-    /// in the request must have been merged: a rejected node gets the usual answer with the reason.
+    /// Returns the referral that answers a join request, or `None` if the list has to; see
+    /// [`choose`](Self::choose). Call it after the merge of the request's record: only an accepted
+    /// node is referred, and a rejected one gets the usual answer with the reason.
     pub(crate) fn refer<'e>(
         &mut self,
         env: &'e Env,
@@ -87,8 +88,9 @@ impl Referrer {
         })
     }
 
-    /// If this seed is busy, returns the member that has last received its list of members.
-    /// Otherwise notes that the `joining` node receives a list of this many `members` now.
+    /// If this seed is busy, returns the latest member that its list has had time to reach, and
+    /// counts the referral. If it is not busy or has no such member, notes that the `joining` node
+    /// receives a list of this many `members` now.
     fn choose(&mut self, joining: SocketAddr, members: u64, now: Instant) -> Option<Receiver> {
         self.receivers.retain(|it| {
             now - it.sent < MAX_AGE && it.referrals < PER_RECEIVER && it.address != joining
@@ -114,8 +116,8 @@ pub(crate) struct Referral {
 }
 
 impl Referral {
-    /// Returns true if the member's answer can replace that of the seed. Its list can be too short:
-    /// the member may reject many nodes, or have joined another seed that has no cluster yet.
+    /// Returns true if the member's answer has no rejection, and is not shorter than the seed's
+    /// list. The member may reject many nodes, or have joined a seed that has no cluster yet.
     pub(super) fn accepts(&self, answer: &Messages<'_>) -> bool {
         let is_rejection = |message: MessageRef<'_>| {
             matches!(
@@ -141,8 +143,8 @@ impl Referrals {
         self.by_seed.is_empty()
     }
 
-    /// Sends a join request to the member. Returns false if the seed has referred this node before,
-    /// as in its answer to a repeated request.
+    /// Sends a join request to the member, and starts the wait for its answer. Returns false if the
+    /// seed has referred this node before, as for a repeated request, or too many seeds have.
     pub(super) fn ask(&mut self, env: &Env, outbox: &mut Outbox, referral: Referral) -> bool {
         let Referral { seed, member, .. } = referral;
         if self.by_seed.contains_key(&seed) || self.by_seed.len() == MAX_FOLLOWED {
@@ -162,7 +164,8 @@ impl Referrals {
         self.by_seed.values_mut().find_map(|open| open.take_if(|it| it.member == member))
     }
 
-    /// Returns a referral without an answer, once its time is over. A late answer still counts.
+    /// Clears the deadline if it is over, and then returns a referral without an answer. That
+    /// referral stays open, because a late answer still counts.
     pub(super) fn take_overdue(&mut self, now: Instant) -> Option<Referral> {
         self.deadline.take_if(|deadline| *deadline <= now)?;
         self.by_seed.values().find_map(|open| *open)

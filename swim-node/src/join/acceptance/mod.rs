@@ -2,7 +2,7 @@
 //! in a full table or its name, or the members no longer admit it.
 //!
 //! [`phases`] decides, from the [`probers`] and the answers of a [`poll`]. This file gives it the
-//! facts of the node, and sends its questions.
+//! facts of the node, and sends its questions. A node that the cluster rejects is *outside*.
 
 mod phases;
 mod poll;
@@ -87,8 +87,8 @@ impl Joiner {
         }
     }
 
-    /// Handles the probe of the member `name`, which lists this node. A rejected join may succeed
-    /// now, so it does not wait for its next attempt.
+    /// Counts the probe of the member `name`, which shows that it lists this node. If the first
+    /// join was rejected, it may succeed now, so a new prober makes this node repeat it at once.
     #[inline]
     pub(crate) fn handle_probe(&mut self, env: &mut Env, name: &str) {
         self.reachability.handle_ping(env, name);
@@ -100,7 +100,7 @@ impl Joiner {
         self.acceptance.handle_probe(name, env.now);
     }
 
-    /// Returns true while this node is not ready anyway, and its join finds out why.
+    /// Returns true until this node has joined, and a member has reached it if that is required.
     fn is_in_first_join(&self) -> bool {
         !self.seeds.has_joined() || self.reachability.is_pending()
     }
@@ -129,15 +129,16 @@ impl Joiner {
         is_rejected.then_some(unreached)
     }
 
-    /// Handles the check of who runs at the address of a former member. `delayed` has the messages
-    /// that have waited for this check, and is empty if another agent runs there.
+    /// Notes a former member that still runs at its address, so that a poll can ask it unless it
+    /// becomes live. `delayed` has the messages that have waited for the check of that address, and
+    /// is empty if another agent runs there.
     pub(crate) fn handle_former_member(
         &mut self,
         address: SocketAddr,
         delayed: &[(GossipMessage, bool)],
         now: Instant,
     ) {
-        // A join request shows a rejection by itself.
+        // No poll is needed after a join request, whose answer shows a rejection by itself.
         let is_join = delayed.iter().any(|(it, _)| matches!(it, GossipMessage::SyncRequest { .. }));
         if !delayed.is_empty() && !is_join {
             self.acceptance.handle_running_peer(address, now);
@@ -165,7 +166,8 @@ impl Joiner {
         self.acceptance.handle_reply(member, reply);
     }
 
-    /// Handles the ack of the ping that follows each question. The ack shows who has answered.
+    /// Passes the ack of the ping that follows each question to the poll and to the join. The
+    /// `name` in the ack shows who has answered.
     pub(crate) fn handle_question_ack(&mut self, env: &mut Env, from: SocketAddr, name: &str) {
         let is_foreign = !env.was_member_at(name, without_scope(from));
         let name = if name == env.own_name() { None } else { Some(NameHash::of(name)) };
@@ -174,7 +176,8 @@ impl Joiner {
     }
 }
 
-/// A member that has left does not count, because it still answers for a moment.
+/// Returns true if the protocol has no member at this address, or a dead one. A member that has
+/// left does not count, because it still answers for a moment.
 fn is_dead_or_unknown(env: &Env, address: &SocketAddr) -> bool {
     env.protocol.record_at(&without_scope(*address)).is_none_or(|it| it.state == MemberState::Dead)
 }
@@ -207,7 +210,8 @@ fn unlisted(env: &Env, seeds: &SeedJoin) -> Vec<Candidate> {
     for member in env.protocol.records().filter(|it| it.state == MemberState::Dead) {
         add(member.address, Some(member.id.as_str()), may_join);
     }
-    // These may be from before a restart, with which this node has moved to another cluster.
+    // Reaped members get no join request. They may be from before a restart with which this node
+    // has moved to another cluster, and the request would merge the two.
     let may_join = false;
     for member in env.unlisted.failed.iter() {
         add(member.address(), Some(member.name()), may_join);

@@ -155,8 +155,8 @@ impl Acceptance {
         self.last_join = now;
     }
 
-    /// Notes that a suspected or dead member is back, and that `alive` of `all` were not silent. A
-    /// node that was cut off with a group notices its absence only in this way.
+    /// Handles the return of a suspected or dead member. Counts the probes anew if fewer than two
+    /// thirds of `all` members were `alive`: this node may have been cut off with a group.
     pub(crate) fn handle_return(&mut self, alive: usize, all: usize, now: Instant) {
         let has_lost_a_third = 3 * alive < 2 * all;
         if has_lost_a_third {
@@ -164,15 +164,15 @@ impl Acceptance {
         }
     }
 
-    /// Starts a new count of the members that probe this node. Call it after a gap, in which they
-    /// may have given its place or name away.
+    /// Starts a new count of the members that probe this node, unless one is running or members
+    /// reject the node. Call it after a gap, in which they may have given its place or name away.
     pub(crate) fn recount_probes(&mut self, now: Instant) {
         // Frequent short absences must not put the check off without end.
         let is_counting = matches!(self.phase, Phase::Returned) && now < self.end_of_count();
         if is_counting || self.cause().is_some() {
             return;
         }
-        // Old probes may still wait in the socket.
+        // The count begins a period later, because old probes may still wait in the socket.
         self.since = now + self.period;
         self.end_pause(now);
         if self.poll().is_none() {
@@ -181,8 +181,8 @@ impl Acceptance {
         }
     }
 
-    /// Notes that another agent uses this node's name. The probes so far say nothing about which of
-    /// the two the members list now.
+    /// Drops the probes so far, unless a poll is running, because another agent uses this node's
+    /// name. Those probes say nothing about which of the two the members list now.
     pub(crate) fn handle_name_conflict(&mut self, now: Instant) {
         if self.poll().is_none() {
             // The new window begins in the past, so that a poll follows after `GRACE` periods
@@ -196,7 +196,8 @@ impl Acceptance {
         }
     }
 
-    /// Notes that an agent runs at the address of a seed or a former member.
+    /// Notes that an agent runs at the address of a seed or a former member. A poll asks that agent
+    /// after [`GRACE`] periods, unless it is live by then. At most [`MAX_PEERS`] addresses wait.
     pub(crate) fn handle_running_peer(&mut self, address: SocketAddr, now: Instant) {
         let is_new = self.answering.iter().all(|(known, _)| *known != address);
         if is_new && self.answering.len() < MAX_PEERS {
@@ -215,7 +216,7 @@ impl Acceptance {
         }
     }
 
-    /// See [`Poll::handle_ack`].
+    /// Passes the ack to [`Poll::handle_ack`], and makes the next check due.
     pub(super) fn handle_ack(&mut self, from: SocketAddr, responder: Responder, now: Instant) {
         if let Some(poll) = self.poll_mut() {
             poll.handle_ack(from, responder, now);
@@ -223,7 +224,8 @@ impl Acceptance {
         }
     }
 
-    /// Moves to the next phase, and returns the questions to send. `find` offers peers to ask.
+    /// Moves to the next phase, logs a change of the verdict, and schedules the next check. Returns
+    /// the questions to send. `find` offers peers to ask.
     pub(super) fn check(
         &mut self,
         facts: Facts,
@@ -282,7 +284,8 @@ impl Acceptance {
         self.probers.after(start.max(self.since))
     }
 
-    /// Returns true if a poll is due, because a whole window has had too few probers.
+    /// Returns true if a poll is due, because a whole window has had too few probers. Enough
+    /// probers end the pause between polls. Without `others`, the window starts again.
     fn check_probers(&mut self, others: usize, now: Instant) -> bool {
         let window = self.period * WINDOW;
         if others == 0 {
@@ -363,7 +366,8 @@ impl Acceptance {
         poll.fill(find(Group::Unlisted), size, now);
     }
 
-    /// Returns the phase that the answers so far show. Starts the next round if that is due.
+    /// Drops overdue peers and rejections, adds the peers that are due, and returns the phase that
+    /// the answers show. While this node stays rejected, starts the next round if that is due.
     fn continue_poll(
         &mut self,
         mut poll: Poll,
@@ -404,11 +408,12 @@ impl Acceptance {
         self.recent_probers(now).filter(accepts).count()
     }
 
-    /// Ends a poll without a rejection by the cluster. Missing probes have another cause then, so
-    /// the pause before the next poll doubles. It stays short while a peer is silent.
+    /// Ends a poll without a rejection by the cluster, and returns the next phase. If missing
+    /// probes had started the poll, they have another cause, so the pause before the next poll
+    /// doubles. The pause stays short while a peer is silent.
     fn end_poll(&mut self, poll: &Poll, now: Instant) -> Phase {
         if self.since > poll.started {
-            // The answers may be from before an absence.
+            // An absence came during the poll, so count the probes anew: the answers may be older.
             return Phase::Returned;
         }
         if !poll.lacked_probes {
@@ -468,7 +473,8 @@ fn shows_outside(all: &[&Rejection], accepting: usize, was_outside: bool, facts:
         return false;
     }
     match all {
-        // Members that this node adds or reaps meanwhile do not show that anybody accepts it.
+        // A node stays outside until a member probes it. `facts.others` is ignored here: members
+        // that the node adds or reaps meanwhile do not show that anybody accepts it.
         [_] if was_outside => accepting == 0,
         // In a cluster of two, no second member can confirm the rejection.
         [only] => accepting == 0 && facts.others <= 1 && shows_replacement(&only.why, facts),
@@ -477,14 +483,14 @@ fn shows_outside(all: &[&Rejection], accepting: usize, was_outside: bool, facts:
     }
 }
 
-/// Returns true if this node is in touch with its members, and most of them accept it. A peer that
-/// never was its member counts only if it reports a full table, and this node is at its limit too.
+/// Returns true if this node is in touch with its members, and more of them accept it than reject
+/// it. A foreign peer counts only if it reports a full table, and this node is at its limit too.
 fn has_own_cluster(rejections: &[&Rejection], accepting: usize, facts: Facts) -> bool {
     let are_both_full =
         |it: &Rejection| facts.is_at_limit && it.why.reason == UnreachedReason::TableFull;
     let rejecting = rejections.iter().filter(|it| !it.is_foreign || are_both_full(it)).count();
-    // After a gap, the count of probers begins at zero. Without a rejection that counts, the node
-    // still has its cluster.
+    // After a gap, `accepting` begins at zero. It counts as one, so that the node keeps its cluster
+    // unless a rejection counts.
     facts.others > 0 && !facts.is_cut_off && rejecting < accepting.max(1)
 }
 

@@ -2,7 +2,9 @@
 //!
 //! The question is that of a [join](crate::join::reachability), which older agents answer too. Its
 //! answer does not name the sender, so a ping follows it, and the answer counts when the ack has
-//! the right name. An agent with two addresses then counts once, and a foreign one not at all.
+//! the right name. An agent with two addresses then counts once, and a wrong one not at all.
+//!
+//! A *foreign* peer has never been a member of this node, and so may be of another cluster.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -59,7 +61,6 @@ pub(super) struct Responder {
 #[derive(Debug)]
 pub(super) struct Rejection {
     pub(super) by: NameHash,
-    /// Whether the peer has never been a member of this node, and so may be of another cluster.
     pub(super) is_foreign: bool,
     pub(super) why: Unreached,
     at: Instant,
@@ -98,6 +99,7 @@ impl Peer {
         }
     }
 
+    /// Ends this peer's round with its reply, or schedules another question if that is not final.
     fn handle_reply(&mut self, reply: Reply, by: NameHash, is_foreign: bool, now: Instant) {
         self.step = match reply {
             Reply::Accepted => {
@@ -245,7 +247,8 @@ impl Poll {
         }
     }
 
-    /// Accepts the reply of a peer, if the ack after it has the expected name.
+    /// Accepts the reply of a peer, if the ack after it has the expected name. Otherwise ends that
+    /// peer's round, and drops its earlier rejection too.
     pub(super) fn handle_ack(&mut self, from: SocketAddr, responder: Responder, now: Instant) {
         let Some(peer) = self.peer_mut(from) else { return };
         let Step::Replied(reply) = &peer.step else { return };

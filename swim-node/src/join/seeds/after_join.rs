@@ -15,7 +15,8 @@ const ASKING_MEMBERS: u64 = 8;
 pub(super) const SEEDS_AFTER_SUCCESSOR: usize = 3;
 
 impl SeedJoin {
-    /// Returns the addresses of the last lookup behind which another cluster may be.
+    /// Returns the addresses of the last lookup behind which another cluster may be. Also repeats
+    /// the warning about a single-node cluster while this node `is_alone`, and ends it afterwards.
     pub(super) fn choose_unknown_seeds(
         &mut self,
         is_whole_lookup: bool,
@@ -29,8 +30,9 @@ impl SeedJoin {
             // asks all addresses.
             self.warn_about_single_node(now);
         } else if is_whole_lookup && self.has_recent_successor(now) {
-            // A new agent has taken a member's address, so the seeds may be new agents too. Until
-            // the lookup ends, a seed can still have its former address, in another cluster.
+            // A new agent has taken a member's address, so ask a few seeds even if they seem to be
+            // members. That waits for the whole lookup: until then, a seed can still have its
+            // former address, which may be in another cluster.
             addresses.truncate(SEEDS_AFTER_SUCCESSOR);
         } else {
             self.next_warning = None;
@@ -47,10 +49,9 @@ impl SeedJoin {
         all.retain(|at| !is_member(at) && (asks_again || !self.answered.contains(at)));
     }
 
-    /// Starts to ask the seeds that are not members, because they may belong to another cluster.
-    /// That lasts until one answers, or until the next lookup. Returns true if the protocol must
-    /// get the addresses now, because they have changed or `asks_again` is set. Otherwise it
-    /// repeats its requests by itself, with growing pauses.
+    /// Starts to ask these seeds, which may belong to another cluster, or stops if there are none.
+    /// Returns true if the protocol must get the addresses now, because they have changed or
+    /// `asks_again` is set. Otherwise the protocol repeats its requests by itself.
     pub(super) fn ask_unknown_seeds(
         &mut self,
         addresses: Vec<SocketAddr>,
@@ -84,9 +85,9 @@ impl SeedJoin {
         }
     }
 
-    /// Handles an unknown agent at a member's address. That may belong to another cluster by now,
-    /// so this node looks up its seeds, and joins through those. The ack may be forged, so it does
-    /// that at most once in [`LOOKUP_ALONE`].
+    /// Makes a lookup due, because an unknown agent has acked at a member's address. The addresses
+    /// of the members may belong to another cluster by now, so this node joins through its seeds.
+    /// The ack may be forged, so that happens at most once in [`LOOKUP_ALONE`].
     pub(in crate::join) fn handle_successor(&mut self, now: Instant) {
         if !self.has_recent_successor(now) {
             self.successor = Some(now);
@@ -106,8 +107,8 @@ impl SeedJoin {
         }
     }
 
-    /// Remembers an address that answered although no member has it. Drops the oldest one if there
-    /// are too many.
+    /// Remembers the address of a seed that answered although no member has it, and drops the
+    /// oldest one if there are too many. A repeated answer only brings the next lookup forward.
     pub(in crate::join) fn remember_answer(&mut self, from: SocketAddr, now: Instant) {
         if !self.addresses.is_target(&from) {
             return;

@@ -61,7 +61,7 @@ impl LookupSchedule {
         self.next
     }
 
-    /// Returns true if a lookup starts now.
+    /// Returns true if a lookup is due. Then marks it as started, and doubles the backoff.
     pub(super) fn start_if_due(&mut self, now: Instant) -> bool {
         if self.next.take_if(|at| *at <= now).is_none() {
             return false;
@@ -72,7 +72,8 @@ impl LookupSchedule {
         true
     }
 
-    /// Schedules the next lookup of a node that has joined. A lookup that is due earlier stays.
+    /// Schedules the next lookup within `pause`, or sooner just after a join. A lookup that is due
+    /// earlier stays. Does nothing while a lookup is under way.
     pub(super) fn repeat_within(&mut self, pause: Duration, now: Instant) {
         if !self.is_resolving {
             let is_first = std::mem::take(&mut self.has_just_joined);
@@ -86,15 +87,17 @@ impl LookupSchedule {
         self.next = self.next.map(|at| at - random.part_of((at - now) / 4));
     }
 
+    /// Schedules a lookup for the end of the backoff, unless one is under way or scheduled.
     pub(super) fn handle_failed_attempt(&mut self, now: Instant) {
         if !self.is_resolving && self.next.is_none() {
             self.next = Some(self.earliest.max(now));
         }
     }
 
+    /// Resets the backoff, and asks for an early lookup unless `usual_pause` is that of multicast.
     pub(super) fn handle_join(&mut self, usual_pause: Duration) {
         self.pause = LOOKUP_PAUSES[0];
-        // A lookup by multicast costs too much for an early one.
+        // Only multicast has a longer pause. Its lookup costs too much for an early one.
         self.has_just_joined = usual_pause <= LOOKUP_IN_CLUSTER;
     }
 
@@ -109,11 +112,12 @@ impl LookupSchedule {
         self.next = self.next.map(|at| at.min(now));
     }
 
-    /// Moves the next lookup to a random time, because the lost members are back.
+    /// Moves the next lookup to a random time, because the lost members are back. That time is
+    /// soon, except with multicast, where it is in the second half of the usual `pause`.
     pub(super) fn handle_return(&mut self, pause: Duration, random: &mut Random, now: Instant) {
         let is_multicast = pause > LOOKUP_IN_CLUSTER;
-        let soon = if is_multicast { pause / 2 } else { LOOKUP_AFTER_JOIN };
-        self.next = self.next.map(|_| now + random.delay(soon));
+        let shortest = if is_multicast { pause / 2 } else { LOOKUP_AFTER_JOIN };
+        self.next = self.next.map(|_| now + random.delay(shortest));
     }
 
     pub(super) fn stop(&mut self) {

@@ -37,8 +37,9 @@ impl SeedSilence {
         }
     }
 
+    /// Notes a seed as responsive if the failure of its request is a refusal or an answer.
     pub(super) fn handle_failure(&mut self, to: SocketAddr, kind: FailureKind, why: &NoAnswer) {
-        // The kernel of a frozen process accepts connections too.
+        // A timeout after the connection is no answer: the kernel of a frozen process accepts too.
         let has_answered = kind.was_connected() && why.kind != Some(ErrorKind::TimedOut);
         let has_refused = why.kind == Some(ErrorKind::ConnectionRefused);
         if self.phase != Phase::Over && (has_answered || has_refused) {

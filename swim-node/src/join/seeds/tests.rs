@@ -170,14 +170,14 @@ fn fallbacks_are_asked_after_failure_or_delay() {
     assert!(join.handle_lookup(vec![service()], LAST, ALONE, nobody, now));
     assert_eq!(join.start_attempt(), [addr(2)]);
     let later = now + FALLBACK_DELAY;
-    assert!(!join.add_fallbacks(ALONE, nobody, later - Duration::from_millis(1)));
+    assert!(!join.add_fallbacks(ALONE, later - Duration::from_millis(1)));
     assert_eq!(join.next_timeout(), Some(later));
-    assert!(join.add_fallbacks(ALONE, nobody, later));
+    assert!(join.add_fallbacks(ALONE, later));
     assert_eq!(join.start_attempt(), [addr(2), addr(3)]);
     join.handle_failure(addr(2), &"refused".into(), FailureKind::NoListener, later);
-    assert!(!join.add_fallbacks(ALONE, nobody, later), "the other may answer");
+    assert!(!join.add_fallbacks(ALONE, later), "the other may answer");
     join.handle_failure(addr(3), &"refused".into(), FailureKind::NoListener, later);
-    assert!(join.add_fallbacks(ALONE, nobody, later));
+    assert!(join.add_fallbacks(ALONE, later));
     assert_eq!(join.start_attempt(), [addr(2), addr(3), addr(4)]);
     join.read_attempts(Some(2), ALONE, later);
     let now = next_lookup(&mut join);
@@ -187,7 +187,7 @@ fn fallbacks_are_asked_after_failure_or_delay() {
     let now = next_lookup(&mut join);
     assert!(join.handle_lookup(vec![service()], LAST, !ALONE, nobody, now));
     assert_eq!(join.start_attempt(), [addr(2)]);
-    assert!(!join.add_fallbacks(!ALONE, nobody, now + FALLBACK_DELAY), "it has other members");
+    assert!(!join.add_fallbacks(!ALONE, now + FALLBACK_DELAY), "it has other members");
     assert_ne!(join.next_timeout(), Some(now + FALLBACK_DELAY));
 }
 
