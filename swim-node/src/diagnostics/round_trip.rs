@@ -26,7 +26,8 @@ impl RoundTrip {
     }
 }
 
-/// Returns the measured time if this node is one of the two and has one, else an estimate.
+/// Returns the measured time if this node is one of the two and has one, else an estimate. Fails
+/// for an unknown member, for the same member twice, and if an estimate lacks a coordinate.
 pub(crate) fn between(
     protocol: &mut GossipProtocol,
     one: &MemberId,

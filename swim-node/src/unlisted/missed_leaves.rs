@@ -44,7 +44,8 @@ fn leaves(mut bytes: &[u8]) -> impl Iterator<Item = Leave<'_>> {
     })
 }
 
-/// Returns true if a verdict is near for a member that may have left during this node's absence.
+/// Returns true if this node is not isolated and has an *unconfirmed* suspect, such as one that has
+/// not answered since this node's absence. That member may have left, and a verdict is near.
 pub(super) fn is_urgent(cx: &Context<'_>) -> bool {
     !cx.members().is_isolated() && cx.protocol().unconfirmed_suspects().next().is_some()
 }
@@ -53,7 +54,8 @@ pub(super) fn has_questions(cx: &Context<'_>) -> bool {
     cx.members().count(MemberState::Dead) > 0 || is_urgent(cx)
 }
 
-/// Returns the members in the protocol's table that may have left. O(n) if some are dead.
+/// Returns the members in the protocol's table that may have left: the unconfirmed suspects, or the
+/// dead members if there are no such suspects. O(n) for the dead ones.
 pub(super) fn candidates<'c>(cx: &'c Context<'_>) -> Vec<&'c str> {
     let mut members = Vec::from_iter(cx.protocol().unconfirmed_suspects());
     if members.is_empty() && cx.members().count(MemberState::Dead) > 0 {
@@ -73,8 +75,8 @@ pub(super) fn report(cx: &Context<'_>, name: &str, frame: &mut Vec<u8>) {
     }
 }
 
-/// Applies the leaves that a peer reports. A member without an entry is left to the protocol. For
-/// the others, a leave overrides a death at the same or a lower incarnation.
+/// Applies the leaves that a peer reports. The protocol decides about a member without an entry.
+/// For the others, a leave overrides a death at a known incarnation that is the same or lower.
 pub(super) fn handle_answer(cx: &mut Context<'_>, answer: &[u8]) {
     for Leave { name, incarnation, is_forced } in leaves(answer) {
         match cx.unlisted().table.get(name) {

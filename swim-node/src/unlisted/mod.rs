@@ -7,7 +7,8 @@
 //!                     └────── left or removed ───────────┘
 //! ```
 //!
-//! A missing member also expires, without having failed.
+//! A missing member also expires, without having failed. Awaited and missing members are *unseen*.
+//! A member is *expected* unless it has left or was removed, because it may come back.
 //!
 //! A member loses its entry when it is live again. No entry counts for a ring, and only a failed
 //! member for a quorum. [`wait`] decides when an awaited member is missing, and [`questions`] asks
@@ -107,7 +108,9 @@ impl Unlisted {
         }
     }
 
-    /// Adds the members from before the restart, and begins to wait for them.
+    /// Adds the members from before the restart, and begins to wait for them. Skips live ones
+    /// outside the `allowed` networks. A member that was missing at the stop stays missing, also in
+    /// the data directory. `pause` is the tolerated pause.
     pub(crate) fn restore(&mut self, stored: &Stored, allowed: &Allowed, pause: Duration) {
         self.has_changed = true;
         self.epoch = stored.epoch;
@@ -135,6 +138,7 @@ impl Unlisted {
         self.wait = Some(Wait::new(pause, &self.blocking_members(), self.started));
     }
 
+    /// Adds or replaces an entry, keeps `failed` in step with the table, and notes an eviction.
     fn put(&mut self, name: &str, entry: Entry) {
         if entry.fate != Fate::Failed {
             self.has_changed |= self.failed.remove(name);
@@ -147,6 +151,7 @@ impl Unlisted {
         }
     }
 
+    /// Lists a dead member as failed, or only stores it as expired if its death is too long ago.
     fn add_failed(&mut self, member: MemberView, incarnation: Option<Incarnation>) {
         let (name, now) = (member.name.clone(), self.clock.now());
         let (address, since) = (member.address, member.changed_at().unwrap_or(now));
@@ -159,7 +164,8 @@ impl Unlisted {
         self.put(&name, entry);
     }
 
-    /// Follows an event of another member. `last` returns its record before the event.
+    /// Updates the entry of another member: a removal, a leave or the reaping of a dead member adds
+    /// one, and any event of a listed member drops it. `last` returns the record before the event.
     pub(crate) fn handle_event<'m>(
         &mut self,
         event: &ProtocolEvent,
@@ -185,8 +191,7 @@ impl Unlisted {
         }
     }
 
-    /// Notes that an expected member has failed, left or was removed, `age` ago. Returns false for
-    /// any other member.
+    /// Gives an expected member this `fate`, since `age` ago. Returns false for any other member.
     pub(crate) fn resolve(&mut self, name: &str, fate: Fate, age: Duration) -> bool {
         let Some(entry) = self.table.get(name).filter(|it| it.fate.is_expected()) else {
             return false;
@@ -195,8 +200,8 @@ impl Unlisted {
         true
     }
 
-    /// Notes that an expected member has left at this incarnation. A later failure stays, unless an
-    /// operator has forced the leave.
+    /// Notes that an expected member has left at this incarnation, or was removed if `is_forced`. A
+    /// failure at a higher incarnation stays, unless the leave is forced.
     pub(crate) fn record_leave(&mut self, name: &str, incarnation: Incarnation, is_forced: bool) {
         let Some(entry) = self.table.get(name).filter(|it| it.fate.is_expected()) else {
             return;
@@ -258,8 +263,9 @@ impl Unlisted {
         self.joined.is_none() || self.is_waiting()
     }
 
-    /// Ends the wait for the members from before the restart, once this node `is_ready` and either
-    /// lacks none or has waited long enough. `is_in_touch` means that it reaches another member.
+    /// Notes whether this node `is_ready` and `is_in_touch` with another member. Ends the wait for
+    /// the members from before the restart once it is ready, and either lacks none or has waited
+    /// long enough. The members that are still awaited then become missing.
     pub(crate) fn end_wait_if_over(&mut self, is_ready: bool, is_in_touch: bool, now: Instant) {
         self.joined = is_ready.then(|| self.joined.unwrap_or(now));
         // This node may have been cut off before its restart, and have given up the others in
@@ -285,7 +291,8 @@ impl Unlisted {
         }
     }
 
-    /// Prolongs the wait by the time before `now` in which this node could not ask any member.
+    /// Prolongs the wait by the `time` before `now` in which this node could not ask any member.
+    /// `Duration::MAX` starts the wait again.
     pub(crate) fn prolong_wait(&mut self, time: Duration, now: Instant) {
         if let Some(wait) = &mut self.wait {
             wait.skip(time, now);
@@ -299,7 +306,7 @@ impl Unlisted {
         }
     }
 
-    /// Returns true if the awaited members are to be asked for the last time.
+    /// Returns true, once, when the awaited members are to be asked for the last time.
     pub(crate) fn take_last_attempt(&mut self, now: Instant) -> bool {
         self.wait.as_mut().is_some_and(|wait| wait.take_attempt(now))
     }
@@ -324,8 +331,8 @@ impl Unlisted {
         entry.and_then(|it| it.incarnation).is_some_and(|left| !has_restarted(left, incarnation))
     }
 
-    /// Returns true if a member has died at this or a higher incarnation, so recently that it
-    /// should still have a tombstone. A full member table reaps tombstones early.
+    /// Returns true if a member has died during this run at this or a higher incarnation, so
+    /// recently that it should still have a tombstone. A full member table reaps those early.
     pub(crate) fn has_just_died(&self, name: &str, incarnation: Incarnation) -> bool {
         let Some(entry) = self.table.get(name) else { return false };
         let has_died = matches!(entry.fate, Fate::Failed | Fate::Expired)
@@ -334,9 +341,8 @@ impl Unlisted {
         has_died && is_after_start() && self.clock.now() - entry.since < self.tombstone_retention
     }
 
-    /// Returns true if a former member without an entry can be taken for left or expired. That
-    /// holds once the table has evicted entries, unless one was a failure that would still be
-    /// listed.
+    /// Returns true if a former member without an entry can be taken for left or expired, because
+    /// the table has evicted entries. Returns false while an evicted failure would still be listed.
     fn is_unknown_gone(&self, now: Instant) -> bool {
         let has_expired = |death| now - death >= self.failed_retention;
         self.has_evicted && self.evicted_death.is_none_or(has_expired)
@@ -362,7 +368,7 @@ impl Unlisted {
         self.has_awaited() || self.table.count(Fate::Missing) > 0
     }
 
-    /// Returns the last address of such a member.
+    /// Returns the last address of an awaited or missing member.
     pub(crate) fn unseen_address(&self, name: &str) -> Option<SocketAddr> {
         let entry = self.table.get(name)?;
         matches!(entry.fate, Fate::Awaited | Fate::Missing).then_some(entry.address)
@@ -378,12 +384,13 @@ impl Unlisted {
         self.summary(&[Fate::Awaited, Fate::Missing])
     }
 
-    /// Returns the members for which the wait goes on.
+    /// Returns the members of [`Self::blocking_members`] during the wait, and none after it.
     pub(crate) fn waiting_for(&self) -> Summary {
         if self.is_waiting() { self.blocking_members() } else { Summary::default() }
     }
 
-    /// Returns the members that keep a node without contact waiting.
+    /// Returns the awaited members. If there are none, returns the missing and failed ones, for
+    /// which a node waits while it reaches nobody.
     fn blocking_members(&self) -> Summary {
         if self.has_awaited() {
             self.summary(&[Fate::Awaited])
@@ -392,6 +399,7 @@ impl Unlisted {
         }
     }
 
+    /// Counts the members in these states, and names a few of the oldest in alphabetical order.
     fn summary(&self, states: &[Fate]) -> Summary {
         let first = states.iter().flat_map(|it| self.table.oldest(*it).take(Summary::NAMED));
         let mut names = Vec::from_iter(first.map(|(_, name)| name.to_string()));

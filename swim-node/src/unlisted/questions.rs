@@ -69,7 +69,8 @@ fn accepts_report(own: Fate, reported: Fate) -> bool {
     }
 }
 
-/// Returns what this node knows about a member that a peer has asked for.
+/// Returns the state and the age that this node reports for a member that a peer has asked for.
+/// Returns `None` for a live or unseen member, and for a leave that may be outdated.
 fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
     let unlisted = cx.unlisted();
     let item = |fate, since| Some(Item { fate, age: cx.now() - since, ..asked });
@@ -77,6 +78,7 @@ fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
         return if member.state.is_live() { None } else { item(Fate::Failed, member.last_update) };
     }
     let Some(entry) = unlisted.table.get(asked.name) else {
+        // A full table may have evicted the entry, and the member then counts as left.
         let is_gone = asked.fate == Fate::Awaited && unlisted.is_unknown_gone(cx.now());
         return if is_gone { item(Fate::Left, cx.now()) } else { None };
     };
@@ -159,7 +161,8 @@ fn has_unlisted_questions(cx: &Context<'_>) -> bool {
     cx.unlisted().has_unseen() || !cx.unlisted().failed.is_empty()
 }
 
-/// Asks a peer whether members in the protocol's table have left, from a random one on.
+/// Asks a peer whether dead or suspected members in the protocol's table have left. The question
+/// begins at a random member, because not all may fit.
 fn ask_about_listed(cx: &mut Context<'_>, peer: &MemberId) {
     let random = cx.random() as usize;
     let room = cx.max_datagram_frame();
@@ -178,8 +181,8 @@ fn ask_about_listed(cx: &mut Context<'_>, peer: &MemberId) {
 }
 
 impl Questions {
-    /// Asks a peer about the unlisted members that fit into one question. The next question
-    /// continues after the last name of this one.
+    /// Asks a peer about the unlisted members that fit into one question, which is short unless
+    /// members are awaited. The next question continues after the last name of this one.
     fn ask(&mut self, cx: &mut Context<'_>, peer: &MemberId) {
         let is_urgent = cx.unlisted().has_awaited();
         let room = cx.max_datagram_frame();
@@ -226,9 +229,9 @@ impl Questions {
                 missed_leaves::report(cx, asked.name, &mut leaves);
             }
             match report(cx, asked).filter(|it| accepts_report(asked.fate, it.fate)) {
-                // The wire has no state `Expired`, but the asker takes an old failure for it.
-                // Unlike a leave, that keeps the member in its reports on encryption keys. The
-                // leave is for an asker that ignores the failure.
+                // The wire has no state `Expired`, so send a failure, which the asker takes for
+                // expired by its age. Unlike a leave, that keeps the member in the asker's reports
+                // on encryption keys. A leave follows, for an asker that ignores the failure.
                 Some(item) if item.fate == Fate::Expired => {
                     push_item(&mut frame, Item { fate: Fate::Failed, ..item });
                     push_item(&mut frame, Item { fate: Fate::Left, ..item });
@@ -242,7 +245,8 @@ impl Questions {
         }
     }
 
-    /// Takes over the states that a peer reports. A failure beyond the retention has expired.
+    /// Takes over the states that a peer reports; a failure beyond the retention has expired. After
+    /// a change, asks the same peer about the members that did not fit into the question.
     fn handle_answer(&mut self, cx: &mut Context<'_>, peer: &MemberId, answer: &[u8]) {
         let mut has_changed = false;
         for Item { name, mut fate, age } in items(answer) {
@@ -267,6 +271,7 @@ impl Extension for Questions {
 
     fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
         match frame.split_first() {
+            // A question fits into a datagram, but a stream could bring megabytes of items.
             _ if frame.len() > usize::from(u16::MAX) => {}
             Some((&QUESTION, question)) => Self::answer(cx, from, question),
             Some((&ANSWER, answer)) => self.handle_answer(cx, from, answer),
@@ -276,11 +281,13 @@ impl Extension for Questions {
         }
     }
 
+    /// Schedules a question, if this node lacks members or lists some that may have left.
     fn on_member(&mut self, cx: &mut Context<'_>, _: &MemberEvent) {
         if has_unlisted_questions(cx) {
             cx.wake_at(self.next_question.unwrap_or(cx.now()));
         }
-        // All members see a death at the same time, so they do not ask about it at once.
+        // A question about a dead member waits for `PAUSE`. All members see a death at the same
+        // time, and would otherwise all ask at once.
         if missed_leaves::has_questions(cx) {
             cx.wake_at(cx.now() + if missed_leaves::is_urgent(cx) { FIRST_PAUSE } else { PAUSE });
         }
@@ -290,6 +297,7 @@ impl Extension for Questions {
         false
     }
 
+    /// Asks a random peer. Returns when to ask again, unless there is nothing or nobody to ask.
     fn on_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
         let has_listed = missed_leaves::has_questions(cx);
         let has_any_question = has_listed || has_unlisted_questions(cx);

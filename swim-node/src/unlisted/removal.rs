@@ -14,8 +14,8 @@ use crate::outbox::Outbox;
 
 /// Removes an expected member, here and on all live members. Returns false for any other member.
 pub(crate) fn force_leave(env: &mut Env, outbox: &mut Outbox, name: &str, prune: bool) -> bool {
-    // Other members ignore an update whose incarnation is too low. After a restart, this node does
-    // not know the member's, and uses its own. The member's next start will be above that.
+    // Other members ignore an update whose incarnation is too low. If this node lacks the member's
+    // incarnation, as after a restart, it uses its own. The member's next start will be above that.
     let incarnation = match env.unlisted.failed.get(name).map(|it| it.incarnation) {
         None | Some(0) => env.protocol.local_record().incarnation,
         Some(known) => known,

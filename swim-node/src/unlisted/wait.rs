@@ -1,8 +1,8 @@
 //! The time for which a restarted node awaits its former members.
 //!
 //! Their absence means something only while this node reaches others. So the tolerated pause counts
-//! from the contact with any member. A node that reaches nobody may be cut off, and waits much longer.
-//! The wait of a node that has not joined has no end.
+//! from the contact with any member. A node that reaches nobody may be cut off, and waits much
+//! longer. The wait of a node that has not joined has no end.
 
 use std::time::{Duration, Instant};
 
@@ -85,7 +85,7 @@ impl Wait {
         }
     }
 
-    /// Returns when the awaited members are asked for the last time, unless that is done.
+    /// Returns when the awaited members are asked for the last time, or `None` if they have been.
     fn open_attempt(&self) -> Option<Instant> {
         let due = self.planned_end() - ANSWER_TIME;
         (self.last_attempt < due).then_some(due)
