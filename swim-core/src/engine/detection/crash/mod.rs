@@ -3,7 +3,8 @@
 //! The host of a paused member accepts connections, and a failed host is silent. A firewall can
 //! refuse and reset, but it closes no connection in order. So only such a close is a *sign* of a
 //! crash. Refusals confirm a sign, and any packet from the member after a refusal disproves it.
-//! `successor.rs` decides whether an answer or a packet from its address is the member's.
+//! The idle connection is the member's *watch*. `successor.rs` decides whether a packet from the
+//! member's address comes from the member, or from a *successor* with another name.
 
 mod successor;
 
@@ -61,7 +62,7 @@ enum Occupant {
 /// The evidence against one live member.
 #[derive(Debug, Default, Clone, Copy)]
 struct Evidence {
-    /// When the member's host closed the *watch*, which is the idle connection to it.
+    /// When the member's host closed the watch.
     closed_at: Option<Time>,
     is_refused: bool,
     occupant: Occupant,
@@ -92,7 +93,7 @@ impl Crashes {
         self.evidence.get(&member)?.closed_at.filter(|&at| now.since(at) < CLOSE_LIFETIME)
     }
 
-    pub(super) fn is_against(&self, member: MemberIdx) -> bool {
+    pub(super) fn has_evidence_against(&self, member: MemberIdx) -> bool {
         self.evidence.contains_key(&member)
     }
 
@@ -115,7 +116,7 @@ impl Crashes {
 
     /// Returns true if a refusal by this member's host suggests that the member's process is gone.
     /// It does not while an unidentified process sends from the member's address.
-    pub(super) fn can_refuse(&self, now: Time, member: MemberIdx) -> bool {
+    pub(super) fn can_trust_refusal(&self, now: Time, member: MemberIdx) -> bool {
         if self.has_unnamed_sender(member) {
             return false;
         }
@@ -161,8 +162,8 @@ impl Crashes {
         is_first
     }
 
-    /// Records a packet of a member. Returns true if it disproves the crash. An earlier refusal has
-    /// then come from a firewall.
+    /// Drops the evidence against a member if a packet of it disproves the crash, and returns true
+    /// then. If its host had refused a connection, the member is noted as firewalled.
     fn record_packet(&mut self, member: MemberIdx) -> bool {
         if !self.can_be_disproved(member) {
             return false;
@@ -173,7 +174,7 @@ impl Crashes {
         true
     }
 
-    /// Records that a probe was answered, directly or through a relay.
+    /// Drops the evidence against a member if the direct or relayed ack of its probe disproves it.
     #[inline]
     pub(super) fn record_answer(&mut self, probe: &Probe) {
         let Some(evidence) = self.evidence.get(&probe.member) else { return };
@@ -197,8 +198,9 @@ impl Crashes {
         self.evidence.remove(&member);
     }
 
-    /// Counts a failed probe. Returns true if it confirms a crash: there is a sign, and the host
-    /// has refused this node and a relay, if there was one to ask.
+    /// Counts a failed probe after a sign. Returns true if it confirms the crash: the host has
+    /// refused this node, and a relay if there was one to ask. If a relay was silent, the crash is
+    /// confirmed only after [`PROBES_IN_DOUBT`] failed probes.
     pub(super) fn count_failure(&mut self, now: Time, probe: &Probe) -> bool {
         if !self.has_closed_watch(now, probe.member) {
             return false;
@@ -219,8 +221,9 @@ impl Crashes {
 }
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
-    /// Records the result of a stream. Returns true if the caller must start a probe, and then call
-    /// [`advance_probe`](Self::advance_probe).
+    /// Records the result of a stream as evidence for or against a crash. Returns true if the
+    /// caller must start a probe, which is taken from the period's budget. Call
+    /// [`advance_probe`](Self::advance_probe) afterwards in any case.
     #[must_use]
     pub(crate) fn record_connection(
         &mut self,
@@ -245,7 +248,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 return false;
             }
             Connection::NotOpened => {
-                // Without a stream, this node may miss that a suspect is reachable again.
+                // Without a stream, a return could be missed, so the unreached time starts again.
                 self.detection.suspicions.set_unreached_since(member, now);
                 return false;
             }
@@ -255,8 +258,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
                     suspicion.is_refusing = true;
                 }
-                // A host that refuses is reachable, so this node is not isolated.
-                if crashes.has_connected && crashes.can_refuse(now, member) {
+                // A refusal counts as an answer, because it shows that this node is not isolated.
+                if crashes.has_connected && crashes.can_trust_refusal(now, member) {
                     self.detection.receive_clock.record_message(now);
                     self.detection.receive_clock.record_answer(now);
                 }
@@ -264,13 +267,17 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         // Without a sign, an early probe shows a firewall, or starts the tolerated pause sooner.
         let is_alive = self.cx.table.state(member) == Some(MemberState::Alive);
-        let wants_early_probe = is_alive && crashes.can_refuse(now, member);
+        let wants_early_probe = is_alive && crashes.can_trust_refusal(now, member);
         let needs_probe = crashes.has_closed_watch(now, member) || wants_early_probe;
-        needs_probe && !self.detection.probes.is_open(member) && self.cx.budget.take_check()
+        if !needs_probe || self.detection.probes.is_open(member) {
+            return false;
+        }
+        self.cx.budget.take_check()
     }
 
-    /// Takes the next step of a member's open probe after the result of a stream. After a close, it
-    /// connects to see whether the host refuses. After a refusal, it asks relays to connect too.
+    /// Notes the result of a stream in the member's open probe, and takes the next step. After a
+    /// close, it connects to see whether the host refuses. After the first refusal, it gossips a
+    /// reported crash. If there is only this node's own sign, it asks relays to connect too.
     pub(crate) fn advance_probe(
         &mut self,
         now: Time,
@@ -288,10 +295,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 self.cx.send_by_stream(Dest::Member(member), ping, self.out);
             }
             Connection::Refused | Connection::RefusedAfterClose
-                if !probe.stream.is_refused && self.detection.crashes.can_refuse(now, member) =>
+                if !probe.stream.is_refused
+                    && self.detection.crashes.can_trust_refusal(now, member) =>
             {
                 probe.stream.is_refused = true;
-                // If another member has reported the crash, it has asked relays already.
+                // A reported crash needs no relays, because its reporter has asked them already.
                 let is_reported = self.suspector().confirm_report(now, member);
                 if !is_reported && self.detection.crashes.has_closed_watch(now, member) {
                     self.probe_indirectly(now, place, room);
@@ -301,16 +309,16 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Runs at the end of a crash check. If a packet without a name has come from the member's
-    /// address, and no other name has answered since, that packet was the member's.
+    /// Counts a packet without a name from the member's address as the member's own, unless another
+    /// name has answered since. Call it at the end of a crash check.
     pub(super) fn credit_unnamed_packet(&mut self, member: MemberIdx) {
         if self.detection.crashes.has_unnamed_sender(member) {
             self.record_packet(member);
         }
     }
 
-    /// Lets a packet of a member outweigh the refusals of its host: for this node, and for the
-    /// members that wait for it as a relay.
+    /// Ends the check of a crash if a packet of the member disproves it. The refusal in its open
+    /// probe and its reported death are dropped. Members that wait for this relay get acks.
     #[cold]
     pub(crate) fn record_packet(&mut self, member: MemberIdx) {
         if !self.detection.crashes.record_packet(member) {

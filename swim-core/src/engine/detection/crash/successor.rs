@@ -1,7 +1,8 @@
 //! Distinguishes a crashed member from its *successor*, a process with another name at its address.
 //!
 //! The host of a successor refuses no connection, and most packets do not name their sender. So
-//! while a [crash](super) is checked, the name in a fresh ack decides which process is there:
+//! while a [crash](super) is checked, the name in an ack decides which process is there. The ack
+//! must answer a ping from after the *sign* of the crash, the orderly close of an idle connection.
 //!
 //! - Another name counts like a refusal. Only packets with the member's name disprove that.
 //! - A packet without a name starts the check again. It counts for the member at the end of that
@@ -44,8 +45,8 @@ impl<P: Profile> Engine<P> {
         started_after_close.then_some(probe.member)
     }
 
-    /// Handles another name in a fresh answer from the address of a member. While the member's
-    /// crash is checked, that counts like a refused connection.
+    /// Records a successor, and handles it like a refused connection, if the member's crash is
+    /// being checked. Call it after another name has answered from the address of the member.
     pub(crate) fn handle_successor<O: Output<P>>(
         &mut self,
         now: Time,
@@ -58,7 +59,7 @@ impl<P: Profile> Engine<P> {
         if self.cx.table.is_live(member) {
             self.detection.crashes.record_successor(member);
         }
-        if self.detection.crashes.can_refuse(now, member) {
+        if self.detection.crashes.can_trust_refusal(now, member) {
             self.handle_connection(now, member, Connection::Refused, out);
         }
     }
@@ -71,7 +72,8 @@ impl<P: Profile> Engine<P> {
         member: MemberIdx,
         out: &mut O,
     ) {
-        if self.is_checking_crash(now, member) && self.detection.crashes.is_against(member) {
+        let crashes = &self.detection.crashes;
+        if self.is_checking_crash(now, member) && crashes.has_evidence_against(member) {
             self.ask_for_name(now, member, out);
         } else {
             self.handle_connection(now, member, Connection::Accepted, out);
@@ -79,7 +81,8 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Handles a packet without a name from the address of a member. It usually counts for the
-    /// member. While a crash is checked, a successor may have sent it, so the name must decide.
+    /// member. While a crash is checked, a successor may have sent it, so this node asks for the
+    /// name. A packet before the first refusal or answer may predate the crash, and is ignored.
     #[cold]
     pub(crate) fn handle_unnamed_packet<O: Output<P>>(
         &mut self,
@@ -94,15 +97,16 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Returns true if the member's host has closed an idle connection: that of this node, of a
-    /// member that has reported the crash, or of one that asks this node as a relay.
+    /// Returns true if this node checks whether a member has crashed, for itself or as a relay.
     fn is_checking_crash(&self, now: Time, member: MemberIdx) -> bool {
-        self.detection.crashes.has_closed_watch(now, member)
-            || self.detection.suspicions.crashed.contains(&member)
-            || self.detection.relays.has_stream_request(member)
+        let has_own_sign = self.detection.crashes.has_closed_watch(now, member);
+        let is_reported_crashed = || self.detection.suspicions.crashed.contains(&member);
+        let is_asked_as_relay = || self.detection.relays.has_stream_request(member);
+        has_own_sign || is_reported_crashed() || is_asked_as_relay()
     }
 
-    /// Starts the open pings of a member again, so that a successor has their whole time to answer.
+    /// Records an unnamed sender at the address of a member. The first time, it starts the open
+    /// pings of the member again, so that a successor has their whole time to answer with its name.
     fn ask_for_name<O: Output<P>>(&mut self, now: Time, member: MemberIdx, out: &mut O) {
         if !self.detection.crashes.record_unnamed_sender(member) {
             return;

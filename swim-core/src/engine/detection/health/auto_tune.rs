@@ -29,8 +29,8 @@ impl AutoTune {
         if self.factor > 1.0 { interval.mul_f64(self.factor) } else { interval }
     }
 
-    /// Adapts the factor to the accusations since the last tuning. Takes the totals of accusations
-    /// and of refutations.
+    /// Raises the factor if too many of the new accusations were refuted, and otherwise lowers it
+    /// towards 1. `accused` and `refuted` are totals since this node's start.
     pub(crate) fn update(&mut self, accused: u64, refuted: u64) {
         let recent = accused - self.accused;
         if recent >= ENOUGH {

@@ -23,6 +23,7 @@ pub(crate) struct Isolation {
 }
 
 impl Isolation {
+    /// Counts the past period as silent if the total of received `messages` has not changed.
     #[inline]
     pub(crate) fn start_period(&mut self, now: Time, messages: u64) {
         self.period_start = now;
@@ -46,7 +47,7 @@ impl<P: Profile> Engine<P> {
             self.detection.isolation;
         let Some(last_message) = self.last_message() else { return false };
         let interval = self.cx.config.probe_interval;
-        // Periods count too: a caller that keeps the timers may start them ahead of the clock.
+        // Silent periods count as time too: a caller that keeps the timers may start them early.
         let silence = period_start.since(last_message).max(interval * silent_periods);
         let has_nothing_in_this_period = messages == self.detection.receive_clock.messages();
         let is_silent = has_nothing_in_this_period

@@ -1,7 +1,7 @@
 //! The time in which this node was cut off with a group. It does not count against any suspect.
 //!
-//! Relays within the group still answer, so the listening clock runs on. Until the others return,
-//! the outage looks like their failure, and must end in verdicts if it lasts.
+//! Relays within the group still answer, so the [listening clock](super::receive_clock) runs on.
+//! Until the others return, the outage looks like their failure, and ends in verdicts if it lasts.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::time::Time;
 /// below a half, because both sides of an even split are cut off. If a member is cut off with a
 /// smaller group and then pauses, the others therefore count both outages as one.
 const SILENT_SHARE: usize = 3;
-/// Number of probe intervals in which a group finds the silent members. Fewer suffice before.
+/// Number of probe intervals in which a group finds all silent members.
 const SEARCH_INTERVALS: u32 = 4;
 
 /// The last outage, on the listening clock.
@@ -59,14 +59,15 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             outage = OwnOutage { start: listened, end: listened, silent };
         }
         if outage.silent > threshold {
+            // The silence began about one probe timeout before the suspicion.
             let silent_since = listened.before(lasted + config.probe_timeout);
             outage.start = outage.start.min(silent_since);
             self.detection.own_outage = outage;
         }
     }
 
-    /// Returns the number of silent members above which a silence that `lasted` so long is this
-    /// node's outage. It grows with the time, because a node needs time to find the silent members.
+    /// Returns the number of silent members above which this node counts as cut off. The number
+    /// grows with the time that the silence has `lasted`, because finding them takes time.
     fn outage_threshold(&self, lasted: Duration) -> usize {
         let full_share = self.cx.table.others() / SILENT_SHARE;
         let search_time = self.cx.config.probe_interval * SEARCH_INTERVALS;

@@ -52,8 +52,8 @@ impl PathHealth {
         self.lossy_probes > 0
     }
 
-    /// Counts an answered probe. `directly` is true if relays were not needed. A probe that got
-    /// only nacks does not count, because its target may be dead.
+    /// Counts a probe that got an ack. The score falls if the ack came `directly`, without relays,
+    /// and rises otherwise. Do not call it for nacks, because their target may be dead.
     pub(crate) fn record_answer(&mut self, now: Time, directly: bool) {
         self.isolated = false;
         self.lossy_probes = self.lossy_probes.saturating_sub(1);
@@ -90,10 +90,11 @@ impl PathHealth {
 }
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
-    /// Adds or removes this node's mark as degraded. Runs once a period.
+    /// Adds or removes the mark as degraded in this node's metadata, and gossips a change. Call it
+    /// once a period. An isolated node changes nothing, because its update would reach nobody.
     ///
-    /// A node that the members reject changes nothing. They may list another agent under its name,
-    /// and the higher incarnation of a change would take the name from that agent.
+    /// A node that has left or is rejected changes nothing either. The members may list another
+    /// agent under its name, and the higher incarnation of a change would take that agent's name.
     pub(crate) fn update_degraded_mark(&mut self, now: Time) {
         let is_listed = self.membership.leave.is_none() && !self.membership.is_excluded;
         if !is_listed || self.detection.path_health.isolated {

@@ -27,7 +27,7 @@ impl ReceiveClock {
         Self { max_gap, last_answer: Some(Time::ZERO), ..Self::default() }
     }
 
-    /// Counts a message of another node.
+    /// Counts a message of another node. It keeps the clock running, but does not undo a `stop`.
     #[inline]
     pub(crate) fn record_message(&mut self, now: Time) {
         self.last_message = Some(now);
@@ -37,7 +37,7 @@ impl ReceiveClock {
         }
     }
 
-    /// Records an ack, a nack or a refusal. It shows that this node's own packets arrive.
+    /// Runs the clock after an ack, a nack or a refusal, which shows that own packets arrive.
     #[inline]
     pub(crate) fn record_answer(&mut self, now: Time) {
         self.last_answer = Some(now);
@@ -69,7 +69,7 @@ impl ReceiveClock {
         self.last_answer.is_none()
     }
 
-    /// The time that the clock shows.
+    /// The time that the clock shows: `now`, minus all the time for which it has stood still.
     pub(crate) fn time(&self, now: Time) -> Time {
         now.min(self.runs_until).before(self.lost)
     }

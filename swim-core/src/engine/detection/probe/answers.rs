@@ -20,7 +20,7 @@ pub enum ProbeAnswer {
 }
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
-    /// Notes the ack with `seq` that has closed a probe.
+    /// Sets `last_answer` from the ack with `seq` that has closed a probe.
     pub(super) fn note_answer(&mut self, source: &Source<P::Address>, probe: &Probe, seq: u64) {
         let has_relays = !probe.relays().members().is_empty();
         let answer = if has_relays && !self.cx.table.lives_at(probe.member, source.address) {
@@ -32,7 +32,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.last_answer = Some((probe.member, answer));
     }
 
-    /// Notes an ack that belongs to no open probe.
+    /// Sets `last_answer` from an ack that belongs to no open probe. The ack must come from the
+    /// member itself, and must not answer a ping that this node has sent as a relay.
     pub(super) fn note_late_answer(
         &mut self,
         source: &Source<P::Address>,

@@ -99,7 +99,7 @@ impl Contacts {
         }
     }
 
-    /// Returns true if a member and a relay have recently failed together.
+    /// Returns true if a relay was recently silent in a failed probe: two members failed at once.
     pub(crate) fn suggests_mass_failure(&self, now: Time, interval: Duration) -> bool {
         is_within(self.silent_relays[0], now, interval * MASS_FAILURE_INTERVALS)
     }
@@ -107,8 +107,9 @@ impl Contacts {
     /// Returns true if a probe should ask more relays than usual: many were silent lately, and none
     /// is known to reach members that this node does not.
     pub(crate) fn lacks_relays(&self, now: Time, interval: Duration) -> bool {
-        is_within(self.silent_relays[MANY_SILENT - 1], now, interval * MASS_FAILURE_INTERVALS)
-            && self.useful_relays(now, interval).next().is_none()
+        let oldest = self.silent_relays[MANY_SILENT - 1];
+        let many_were_silent = is_within(oldest, now, interval * MASS_FAILURE_INTERVALS);
+        many_were_silent && self.useful_relays(now, interval).next().is_none()
     }
 
     /// Records that this node has reached a member for another one.
@@ -117,7 +118,8 @@ impl Contacts {
         self.relayed_at[0] = Some(now);
     }
 
-    /// Returns true if this node often reaches members that others do not.
+    /// Returns true if this node often reaches members that others do not: even the oldest of its
+    /// last [`BRIDGE_ACKS`] relayed acks is within the `interval`.
     pub(crate) fn is_bridge(&self, now: Time, interval: Duration) -> bool {
         is_within(self.relayed_at[BRIDGE_ACKS - 1], now, interval)
     }

@@ -9,8 +9,10 @@ use crate::time::Time;
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Closes a probe that got no ack, and starts or advances the suspicion of its member. If
-    /// another member has reported a crash, the failure makes the member dead instead.
-    /// Returns true if many members may have failed, and the caller must search for them.
+    /// another member has reported a crash, the failure makes the member dead instead. Except after
+    /// an inquiry, the failure also goes to the output and changes local health.
+    /// Returns true if many members may have failed, and the caller must search for them. Each
+    /// such search is taken from the budget of the period.
     pub(super) fn probe_failed(&mut self, now: Time, place: usize) -> bool {
         let Some(probe) = self.detection.probes.close(place, &mut self.cx.deadlines) else {
             return false;
@@ -61,6 +63,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             && self.detection.receive_clock.has_answer_since(probe.pings.first())
     }
 
+    /// Returns true if some answer during the probe shows that this node is not cut off.
     fn is_connected(&self, probe: &Probe) -> bool {
         probe.has_reached_others() || self.has_answer_by_stream(probe)
     }
@@ -86,9 +89,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.out.probe_failed(&self.cx.table.profiles, &report);
     }
 
-    /// Returns the accusers: this node, and the relays whose pings have failed too. If not even a
-    /// relay has answered, this node is probably cut off. It then returns no accuser, and stops the
-    /// clock on which suspicions expire.
+    /// Records the unanswered pings, and returns the accusers: this node, and the relays whose
+    /// pings have failed too. If not even a relay has answered, this node is probably cut off. It
+    /// then returns no accuser, stops the clock of suspicions, and may worsen its path health.
     fn weigh_failure(&mut self, now: Time, probe: &Probe) -> Accusers {
         let expects_nacks = self.cx.config.indirect_probes > 0 && self.cx.config.mechanisms.nack;
         if expects_nacks && !self.is_connected(probe) && self.cx.detects_isolation() {
@@ -112,8 +115,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         accusers
     }
 
-    /// Updates local health after a failed probe: an answer of another member improves it, and
-    /// otherwise each silent relay worsens it. `is_new` is true for a member's first failure.
+    /// Updates local health after a failed probe. An answer of another member improves it.
+    /// Otherwise each silent relay worsens it, but only at the member's first failure (`is_new`),
+    /// or at its last probe if this node may be overloaded.
     fn update_local_health(&mut self, probe: &Probe, is_new: bool) {
         let mechanisms = self.cx.config.mechanisms;
         if !mechanisms.local_health {

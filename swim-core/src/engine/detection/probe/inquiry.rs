@@ -21,7 +21,8 @@ use crate::time::Time;
 const ASKED: usize = 3;
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
-    /// Starts an inquiry. Returns false if the caller must start a whole probe instead.
+    /// Opens an inquiry, pings the suspect and asks monitors. Returns false, and sends nothing, if
+    /// the caller must start a whole probe instead, as in a small cluster or without a monitor.
     #[must_use]
     pub(crate) fn start_inquiry(&mut self, now: Time, member: MemberIdx) -> bool {
         if self.can_all_probe() || !self.cx.checks_verdicts() || self.membership.leave.is_some() {
@@ -35,6 +36,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let share = self.share_of_packets(now, member);
         let wants_stream = share > 1;
         let pings = (share - usize::from(wants_stream)).min(PINGS);
+        // A stream also goes to the suspect or a relay if datagrams do not reach that member.
         let by_stream =
             wants_stream || relays.iter().chain([&member]).any(|&it| self.only_streams_reach(it));
         let ping_timeout = self.ping_timeout(member);
@@ -66,7 +68,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     }
 
     /// Picks the relays of an inquiry: first those that have lately reached a member that this node
-    /// did not, and then Alive monitors of the suspect.
+    /// did not, and then [`ASKED`] Alive monitors of the suspect, or more after a mass failure.
     fn pick_monitors(&mut self, now: Time, suspect: MemberIdx) -> Sample {
         let contacts = &self.detection.contacts;
         let interval = self.cx.config.probe_interval;
@@ -97,9 +99,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         relays
     }
 
-    /// Sends a member that probes `target` this node's record of it. That member may have missed a
-    /// refutation, and would count two outages as one.
+    /// Sends this node's record of `target` to a member that probes it. That member may have missed
+    /// a refutation, and would count two outages as one. A leave is left to `send_missed_leave`.
     pub(super) fn send_target_record(&mut self, source: &Source<P::Address>, target: MemberIdx) {
+        // A member that this node has not confirmed since an absence is sent without its address.
         let with_profile = !self.cx.table.is_unconfirmed(target);
         let record = Rumor { age: None, with_profile, ..self.gossiper().rumor(target, 0) };
         let is_member = source.member.is_some_and(|it| self.cx.table.lives_at(it, source.address));
@@ -108,8 +111,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Answers an inquiry from this node's recent pings. Returns false if this node is a monitor
-    /// without such a ping, and so must ping the target first.
+    /// Answers an inquiry with a nack that shows whether this node's recent pings have failed.
+    /// Returns false instead if this node is a monitor without such a ping, and must ping first.
     pub(super) fn answer_inquiry(
         &mut self,
         now: Time,
@@ -129,8 +132,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         true
     }
 
-    /// Ends an inquiry without an ack. The suspect is dead only if a relay has pinged it in vain
-    /// too, or other answers show that this node is not cut off.
+    /// Decides on the suspect after an inquiry without an ack, if the relays' answers show that
+    /// this node is not cut off. Otherwise the suspect stays, and its timer starts another inquiry.
     pub(super) fn inquiry_failed(&mut self, now: Time, probe: &Probe) {
         let relays = probe.relays();
         let has_report = relays.tried != 0;

@@ -62,12 +62,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         Some(SentPing { place, is_repeated: open.is_some() })
     }
 
-    /// Completes the start of a probe, after the caller has added gossip to the ping. A repeated
-    /// ping reports its timer again. A new probe of a suspect also pings by stream.
+    /// Completes the start of a probe. Call it after gossip was added to the ping. A new probe also
+    /// pings by stream if its member is suspect or reported dead.
     #[inline]
     pub(crate) fn finish_ping(&mut self, ping: SentPing) {
         let Probe { member, ends, .. } = self.detection.probes[ping.place];
         if ping.is_repeated {
+            // A caller that keeps the timers gets a timeout with each ping, here the unchanged one.
             self.out.timer_set(&self.cx.table.profiles, Timer::Probe(member), ends);
         } else if self.needs_both_paths(member) {
             let probe = &mut self.detection.probes[ping.place];
@@ -83,8 +84,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let direct_timeout = self.direct_timeout(member, ping_timeout);
         let ends = now + direct_timeout.max(LEAST_DELAY);
         self.out.timer_set(&self.cx.table.profiles, Timer::Probe(member), ends);
-        // Most members answer the first ping. So if there is time for a second ping, only its timer
-        // is armed. `ping_again` then arms the end of the phase.
+        // The end of the phase is only reported so far. Most members answer the first ping, so if
+        // there is time for a second ping, only its timer is armed. `ping_again` then arms the end.
         let timer = match ping_timeout < direct_timeout {
             true => self.cx.arm(Timer::PingAgain(member), now, ping_timeout, self.out),
             false => self.cx.deadlines.arm(Timer::Probe(member), ends),
@@ -92,12 +93,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.open_probe(member, now, ends, timer)
     }
 
-    /// Sends the next ping of an open probe, because a single datagram may be lost.
+    /// Sends the next ping of an open probe, because a datagram may be lost, and arms the timer of
+    /// the next step. While relays try, it may repeat the ping by stream too. If all pings are
+    /// sent, it only ends an inquiry that has all its answers.
     pub(crate) fn ping_again(&mut self, now: Time, member: MemberIdx) {
         let Some(place) = self.detection.probes.place_of(member) else { return };
         let probe = &mut self.detection.probes[place];
         if !probe.can_ping_again() {
-            // All pings are sent. An inquiry that has all its answers need not wait for its timer.
             if probe.is_complete_inquiry() {
                 let _ = self.probe_failed(now, place);
             }
@@ -107,8 +109,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.cx.transmit(Dest::Member(member), Message::Ping { seq }, self.out);
         if let ProbePhase::Direct = probe.phase {
             self.cx.deadlines.cancel(probe.timer);
-            // The second ping is out, so the next timer ends the phase. That end may have passed,
-            // but a deadline in the past would keep other timers from firing in the same call.
+            // The second ping is out, so the next timer ends the phase. An end that has passed is
+            // moved after `now`, because it would keep other timers from firing in the same call.
             let ends = probe.ends.max(now + LEAST_DELAY);
             probe.timer = self.cx.deadlines.arm(Timer::Probe(member), ends);
             return;
@@ -120,7 +122,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Opens a probe and returns its place.
+    /// Opens a probe in its direct phase, marks the member as probed, and returns the place. The
+    /// caller has armed `timer`, and sends the ping.
     pub(super) fn open_probe(
         &mut self,
         member: MemberIdx,
@@ -145,8 +148,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         })
     }
 
-    /// Handles the timeout of a probe's phase. `room` is for updates beside a ping by stream.
-    /// Returns true if the caller must search for further failed members.
+    /// Ends the phase of a probe: it asks relays if it still needs them, and otherwise fails.
+    /// `room` is for updates by stream. Returns true if the caller must search for more failures.
     #[must_use]
     pub(crate) fn probe_timed_out(&mut self, now: Time, member: MemberIdx, room: Room) -> bool {
         let place = match self.detection.probes.place_of(member) {
@@ -227,13 +230,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     }
 
     /// Returns true if this node goes on pinging while the relays try. That would fill the queue of
-    /// a slow member, so it needs a reason: a verdict may follow, or datagrams get lost.
+    /// a slow member, so it is done only if a verdict may follow, or datagrams may get lost.
     fn repeats_pings(&self, member: MemberIdx, relays: &[MemberIdx], shows_crash: bool) -> bool {
         let is_expired = self.detection.suspicions.is_expired(member);
         let may_be_last = shows_crash || is_expired || !self.cx.checks_verdicts();
         let needs_streams = relays.iter().chain([&member]).any(|&it| self.only_streams_reach(it));
-        self.cx.config.mechanisms.repeated_pings
-            && (may_be_last || needs_streams || self.detection.path_health.has_lost_pings())
+        let may_lose_datagrams = needs_streams || self.detection.path_health.has_lost_pings();
+        self.cx.config.mechanisms.repeated_pings && (may_be_last || may_lose_datagrams)
     }
 
     /// Picks Alive members as relays. Up to half of them, rounded up, are members whose paths have
@@ -272,8 +275,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         relays
     }
 
-    /// Answers a ping. The sender also receives its own record if it is dead here, if this node
-    /// accuses it, or if it pings from a former address. A reaped member receives a view hash.
+    /// Answers a ping, and records its sender as a contact. The sender also receives its own record
+    /// if it is dead or has left here, if this node accuses it, or if it pings from a former
+    /// address. An unknown sender at an address that this node reconnects to receives a view hash.
     ///
     /// Returns the sender if it is a member and gossip may follow the ack.
     #[inline]
@@ -309,7 +313,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         Some(member)
     }
 
-    /// Handles an ack. It closes the open probe that it belongs to, if it names the probed member.
+    /// Handles an ack. If it answers an open probe, the probe is closed and its member is confirmed
+    /// alive. Any other ack may still end a suspicion, or be passed on for another member.
     pub(crate) fn handle_ack(
         &mut self,
         now: Time,
@@ -365,6 +370,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let directly = !matches!(probe.phase, ProbePhase::Indirect { .. }) && !by_stream;
         self.detection.path_health.record_answer(now, directly);
+        // The first ping or its ack was lost if a later ping or a relay got the answer first.
         let answers_later_ping = seq != probe.seq;
         let is_relayed = !directly && !self.cx.table.lives_at(probe.member, source.address);
         if answers_later_ping || is_relayed {
@@ -418,8 +424,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Handles the nack of a relay. It shows that this node receives messages. If the relay had
-    /// time to ping the member, the nack also confirms the failure.
+    /// Records the nack of a relay in its open probe. The nack shows that the relay and this node
+    /// reach each other. If the relay had time to ping the member, it also confirms the failure.
     pub(crate) fn handle_nack(
         &mut self,
         now: Time,
@@ -448,6 +454,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         self.detection.contacts.record_sender(relay);
         self.detection.receive_clock.record_answer(now);
+        // A nack comes by datagram, so it ends the fallback to streams.
         let by_stream = false;
         self.detection.stream_fallback.record_answer(by_stream);
     }

@@ -110,8 +110,10 @@ impl Probes {
     /// Removes an open probe and cancels its timers.
     pub(crate) fn close(&mut self, place: usize, deadlines: &mut Deadlines) -> Option<Probe> {
         let mut probe = self.open.remove(place)?;
-        // `members` omits the newest probe. If that was closed, the one before it is removed.
-        let unlisted = if place == self.open.len() { self.open.back() } else { Some(&probe) };
+        // The closed probe leaves `members`. But `members` omits the newest probe, so if the closed
+        // one was the newest, the probe that is now the newest leaves instead.
+        let was_newest = place == self.open.len();
+        let unlisted = if was_newest { self.open.back() } else { Some(&probe) };
         if let Some(&Probe { member, .. }) = unlisted
             && let Ok(entry) =
                 self.members.find_entry(hash(member), |(listed, _)| *listed == member)

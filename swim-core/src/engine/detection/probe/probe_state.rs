@@ -103,7 +103,7 @@ impl Probe {
         self.seq + SEQS - 1
     }
 
-    /// Returns true if a ping of this probe was sent under `seq`.
+    /// Returns true if a ping of this probe was sent under `seq`, which must be `self.seq` or more.
     pub(super) fn has_sent(&self, seq: u64) -> bool {
         let by_datagram = seq - self.seq < self.pings.count as u64;
         let by_stream = seq == self.stream_seq() && self.stream.is_requested;
@@ -182,7 +182,7 @@ impl Pings {
         &self.sent[..self.count]
     }
 
-    /// Records a further ping, and returns its number.
+    /// Records a further ping, and returns its number. The first ping of a probe has the number 0.
     pub(in crate::engine::detection) fn push(&mut self, now: Time) -> u64 {
         self.sent[self.count] = now;
         self.count += 1;

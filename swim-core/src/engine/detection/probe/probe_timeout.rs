@@ -44,8 +44,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Time that a member has to answer before relays are asked. It is enough for a second ping,
-    /// which costs less than relays.
+    /// Time that a member has to answer before relays are asked. Up to the configured timeout, it
+    /// is enough for a second ping, which costs less than relays. A routine probe may wait longer.
     pub(crate) fn direct_timeout(&self, member: MemberIdx, ping_timeout: Duration) -> Duration {
         if !self.cx.config.mechanisms.repeated_pings {
             return ping_timeout;
@@ -96,6 +96,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             let first = wait.saturating_sub(time_for_pings).max(timeout);
             return (first, gap);
         }
+        // The member may have failed, so the first ping goes out after one ping timeout.
         (timeout, spread.max(timeout))
     }
 

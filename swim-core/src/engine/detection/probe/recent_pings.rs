@@ -22,7 +22,8 @@ pub(crate) struct RecentPings {
 }
 
 impl RecentPings {
-    /// A monitor pings once in a `probe_interval`, but may skip the ping before its inquiry.
+    /// A ping counts for two probe intervals. A member that monitors a suspect pings it once in
+    /// each interval, but may skip the ping before its last probe.
     pub(in crate::engine::detection) fn new(probe_interval: Duration) -> Self {
         Self { members: BTreeMap::new(), lifetime: 2 * probe_interval }
     }
@@ -31,7 +32,7 @@ impl RecentPings {
         self.members.get(&member).filter(|pings| now.since(pings.last) < self.lifetime)
     }
 
-    /// Records pings from the time `first` until now.
+    /// Records pings from the time `first` until now. An earlier unanswered ping stays the first.
     pub(in crate::engine::detection) fn record_ping(
         &mut self,
         now: Time,

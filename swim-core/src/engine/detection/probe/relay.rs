@@ -1,5 +1,5 @@
 //! Relays (SWIM, section 3.1): ping a target for another member and pass the ack on. If no ack
-//! arrives in time, the relay sends a nack (Lifeguard, section 4.1).
+//! arrives in time, the relay sends that member, the *asker*, a nack (Lifeguard, section 4.1).
 
 use super::probe_state::SEQS;
 use crate::coordinate::Coordinate;
@@ -58,7 +58,7 @@ impl<A> Relays<A> {
         relay
     }
 
-    /// Records a refused connection in the answers to the members that asked for one.
+    /// Marks the open pings to `target` as refused, if their askers have requested a stream.
     pub(crate) fn record_refusal(&mut self, target: MemberIdx) {
         for relay in &mut self.open {
             if relay.target == target && is_for_stream(relay.asker_seq) {
@@ -72,7 +72,7 @@ impl<A> Relays<A> {
         self.open.iter().any(|relay| relay.target == target && is_for_stream(relay.asker_seq))
     }
 
-    /// Returns the target of an open ping, if its member waits for the result of a stream.
+    /// Returns the target of an open ping, if its asker waits for the result of a stream.
     pub(in crate::engine::detection) fn target_of_stream_request(
         &self,
         seq: u64,
@@ -95,8 +95,9 @@ impl<A> Relays<A> {
 }
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
-    /// Handles a request to ping `target`. The request may be an [inquiry](super::inquiry), which
-    /// this node answers from its own recent pings if it can.
+    /// Pings `target` for the asker, and sends the asker any update about `target` that it may have
+    /// missed. An [inquiry](super::inquiry) is answered from this node's recent pings if possible.
+    /// The asker gets a nack at once if `target` is unknown, or too many pings are open.
     pub(crate) fn handle_ping_req(
         &mut self,
         now: Time,
@@ -161,14 +162,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Pings `target` under a number of this node, and by stream too if the request `seq` asks for
-    /// that. Returns true if the caller must send the nack at once.
+    /// Pings `target` under a number of this node, with its accusation if there is one, and arms
+    /// the timer of the nack. It pings by stream too if the request `seq` asks for that, and the
+    /// budget has a stream left. Returns true if the caller must send the nack at once.
     fn ping_for(&mut self, now: Time, asker: P::Address, seq: u64, target: MemberIdx) -> bool {
         let own_seq = self.detection.probes.next_seq();
-        let tries_stream = is_for_stream(seq)
+        let wants_stream = is_for_stream(seq)
             && self.cx.config.mechanisms.stream_ping
-            && self.cx.table.state(target) != Some(MemberState::Left)
-            && self.cx.budget.take_relay_stream();
+            && self.cx.table.state(target) != Some(MemberState::Left);
+        let tries_stream = wants_stream && self.cx.budget.take_relay_stream();
         // If only streams reach the target, a ping by datagram alone will probably fail. The nack
         // is then sent early, so that it does not count as a confirmation.
         let nack_now = self.only_streams_reach(target) && !tries_stream;
@@ -204,7 +206,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Passes an ack of the target on, under the sequence number of the request.
+    /// Passes an ack of the target on, under the sequence number of the request. It closes this
+    /// node's ping, and records the contact and the round trip. Any other ack is ignored.
     pub(crate) fn relay_ack(
         &mut self,
         now: Time,
@@ -252,8 +255,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// The host of `target` has refused a connection, but the target has sent a packet since. So it
-    /// runs, and its firewall may reject pings. Each asker gets an ack in place of that refusal.
+    /// Closes the pings to `target` whose streams were refused, and sends each asker an ack. Call
+    /// it after a packet of `target` has shown that it runs, and that a firewall has refused.
     pub(in crate::engine::detection) fn answer_refused_requests(&mut self, target: MemberIdx) {
         let is_refused = |relay: &Relay<_>| relay.target == target && relay.refused;
         while let Some(place) = self.detection.relays.open.iter().position(is_refused) {
@@ -289,10 +292,12 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Relay { asker, target, refused, .. } = *relay;
         self.send_nack(asker_seq, Dest::Address(asker));
         // In a small cluster, the time until the target is dead counts from this unanswered ping.
-        // The target may answer only streams, so it gets a ping by stream too.
+        // The target may answer only streams, so it gets a ping by stream too, if a stream is left.
         let may_start_pause = self.cx.counts_from_first_ping()
             && self.cx.table.state(target) == Some(MemberState::Alive);
-        if may_start_pause && !refused && self.cx.tries_streams() && self.take_monitor_stream(now) {
+        let wants_stream = may_start_pause && !refused && self.cx.tries_streams();
+        if wants_stream && self.take_monitor_stream(now) {
+            // The last number of a block marks a ping by stream.
             let seq = self.detection.probes.next_seqs() + SEQS - 1;
             self.cx.send_by_stream(Dest::Member(target), Message::Ping { seq }, self.out);
         }

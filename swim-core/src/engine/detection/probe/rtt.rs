@@ -44,8 +44,8 @@ impl Rtt {
         (self.smoothed > 0).then(|| Duration::from_micros(units * UNIT_MICROS))
     }
 
-    /// Smoothed round trip plus four deviations, within the floor and `cap`; `None` if none was
-    /// measured.
+    /// Smoothed round trip plus four deviations, from a fixed minimum to `cap`; `None` if
+    /// unmeasured.
     pub(crate) fn timeout(self, cap: Duration) -> Option<Duration> {
         (self.smoothed > 0).then(|| self.longest().max(PING_TIMEOUT_FLOOR).min(cap))
     }
@@ -71,8 +71,8 @@ pub(crate) struct LateAcks {
 }
 
 impl LateAcks {
-    /// Records the ack of a ping that was `sent` then. Returns true if its round trip is that of
-    /// the link, and false if a pause of the member may have delayed it.
+    /// Records the ack of a ping that was `sent` then. Returns true if the round trip measures the
+    /// link, and false if a pause of the member may have delayed the ack.
     #[inline]
     pub(crate) fn record(&mut self, now: Time, member: MemberIdx, sent: Time, rtt: Rtt) -> bool {
         if rtt.is_late(now.since(sent)) {

@@ -58,7 +58,7 @@ impl<A: PartialEq> StreamFallback<A> {
         Self { row: 0, comparisons: Vec::new() }
     }
 
-    /// Counts an answer to a probe.
+    /// Counts consecutive answers by stream. An answer by datagram resets the count.
     pub(crate) fn record_answer(&mut self, by_stream: bool) {
         self.row = if by_stream { self.row.saturating_add(1).min(ROW) } else { 0 };
     }
@@ -83,7 +83,7 @@ impl<A: PartialEq> StreamFallback<A> {
             && record.is_some_and(|record| record.probed == Probed::ByStream)
     }
 
-    /// The time between two gossip rounds.
+    /// The time between two gossip rounds. It is longer if each round has to open streams.
     pub(crate) fn gossip_interval(&self, config: &Config) -> Duration {
         match self.only_streams_pass(config) {
             true => config.gossip_interval.max(config.probe_interval),
@@ -99,7 +99,7 @@ impl<A: PartialEq> StreamFallback<A> {
         });
     }
 
-    /// Records that a comparison with the member at `with` began by stream.
+    /// Records that a comparison with the member at `with` began by stream, unless too many run.
     fn start_comparison(&mut self, with: A) {
         self.comparisons.retain(|comparison| comparison.with != with);
         if self.comparisons.len() < COMPARISONS {
@@ -123,9 +123,9 @@ impl<A: PartialEq> StreamFallback<A> {
 }
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
-    /// Records how an answer to a probe came. An answer by stream counts only if it comes from the
-    /// member's own address. An answer that a relay passed on does not show how this node reaches
-    /// the member.
+    /// Records the path of the ack that has closed a probe. If a relay passed the ack on, that
+    /// relay is noted as useful. Otherwise the member is noted as reachable by datagram or by
+    /// stream. An ack counts as one by stream only if it comes from the member's own address.
     pub(crate) fn record_answer(
         &mut self,
         now: Time,
@@ -187,8 +187,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.cx.send_by_stream(to, Message::Digest(DigestRef::Buckets(&hashes)), self.out);
     }
 
-    /// Tries to reconnect to a failed member by stream. The update identifies this node, so that
-    /// the other side can answer the ping with its record of this node.
+    /// Sends a failed member this node's record, a ping and the start of a comparison, by stream.
+    /// The record identifies this node, so that the other side can answer with its record of it.
     pub(crate) fn reconnect_by_stream(&mut self, address: P::Address) {
         let to = Dest::Address(address);
         let me = self.cx.table.me;
@@ -199,9 +199,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.compare_by_stream(to, address);
     }
 
-    /// Repeats the ping by stream while relays try, because a segment may have been lost. The first
-    /// repetition also pings the relays that only streams reach. Their answers show that this node
-    /// is not isolated.
+    /// Counts a repeated ping while relays try, and may repeat the ping by stream too, because a
+    /// segment may have been lost. The first repetition also pings the relays that only streams
+    /// reach. Their answers show that this node is not isolated.
     pub(crate) fn ping_again_by_stream(&mut self, place: usize) {
         let probe = &mut self.detection.probes[place];
         let (member, seq) = (probe.member, probe.stream_seq());
@@ -209,7 +209,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         *repetitions += 1;
         let repetition = *repetitions;
         let relays = relays.clone();
-        // The answer to a fourth ping would arrive too late.
+        // No stream follows the third repetition, because its answer would arrive too late.
         if repetition > 3 {
             return;
         }
@@ -227,8 +227,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Handles an ack by stream from another member than the probed one. It counts if it comes from
-    /// a relay that was asked.
+    /// Handles an ack that names another member than the probed one. If a relay of the probe has
+    /// answered its ping by stream, that relay is marked as reached.
     pub(crate) fn handle_relay_by_stream(
         &mut self,
         source: &Source<P::Address>,
@@ -247,8 +247,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Extra time of a probe if only streams reach its member. TCP repeats the opening of a
-    /// connection after a second.
+    /// Gives a probe one more probe interval if only streams reach its member. The default interval
+    /// is a second, which is when TCP repeats the lost opening of a connection.
     pub(crate) fn extra_time_for_streams(&self, member: MemberIdx) -> Duration {
         match self.only_streams_reach(member) {
             true => self.cx.config.probe_interval,

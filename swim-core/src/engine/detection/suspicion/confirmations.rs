@@ -21,7 +21,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let possible = formulas::confirmations_possible(cx.table.n(), cx.config.confirmations);
         let mut confirmed = 0;
         if cx.config.mechanisms.confirmations {
-            // A member with bad network paths confirms nothing.
+            // A member with bad network paths confirms nothing, and neither does the first accuser.
             let mut accusers = self.detection.suspicions.accusers_of(member);
             accusers.retain(|accuser| !cx.table.is_degraded(accuser));
             confirmed = (accusers.len() as u32).saturating_sub(1);
@@ -30,10 +30,11 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     }
 
     /// Adds accusers to a suspicion. New accusers are gossiped and shorten the suspicion timeout. A
-    /// suspicion that only this node had is gossiped from now on. Returns true for a new accuser.
+    /// suspicion that only this node had is gossiped from now on. Returns true if an accuser is
+    /// new, and the mechanism `confirmations` is on.
     pub(crate) fn confirm(&mut self, now: Time, member: MemberIdx, accusers: &Accusers) -> bool {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
-        // Without confirmations, the first accuser is enough to report a cause.
+        // Without that mechanism, only the first accusers are stored, as the cause to report.
         let counts_confirmations = self.cx.config.mechanisms.confirmations;
         let is_wanted = counts_confirmations || suspicion.confirmations.accusers.is_empty();
         let has_new_accuser = is_wanted && suspicion.confirmations.add(accusers);
@@ -63,7 +64,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Confirms a suspicion that names no accuser. Its sender is presumed to be one.
+    /// Confirms a suspicion that names no accuser. Its sender is presumed to be one. The queued
+    /// update is saved, so that `handle_accusers` can undo a wrong presumption.
     pub(crate) fn confirm_by_sender(&mut self, now: Time, member: MemberIdx, sender: MemberIdx) {
         let queued = self.gossiper().queued_update(member);
         if self.confirm(now, member, &Accusers::one(sender, 0))
@@ -74,8 +76,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Handles the list of accusers that follows a gossiped suspicion. Its `sender` may have been
-    /// presumed to be an accuser meanwhile. If it is not in its own list, it is removed again.
+    /// Adds the list of accusers that follows a gossiped suspicion. The `sender` may have been
+    /// presumed to be an accuser meanwhile. If the list does not name the sender, that is undone.
     pub(crate) fn handle_accusers(
         &mut self,
         now: Time,
@@ -99,14 +101,14 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             return;
         }
         if let Some((_, queued)) = wrongly_presumed {
-            // That accuser has shortened the timeout and renewed the gossip. Both are undone.
+            // The sender had shortened the timeout and renewed the gossip. Both are undone.
             self.rearm_expiry(now, member);
             self.gossiper().restore_queued_update(member, queued);
         }
     }
 
     /// Returns true if this node gossips the suspicion of a member and is itself one of the
-    /// accusers.
+    /// accusers. It is always false if the caller keeps the timers.
     pub(crate) fn is_accuser_of(&self, member: MemberIdx) -> bool {
         let suspicions = &self.detection.suspicions;
         self.cx.config.timers == Timers::Owned

@@ -41,8 +41,9 @@ impl DeathReport {
 }
 
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
-    /// Handles the gossiped death of a live member. An Alive member gets a probe. A suspect is
-    /// being checked already, so this node only notes that another member has declared it dead.
+    /// Handles the gossiped death of a live member. An Alive member gets a probe, and so does any
+    /// member that is reported as crashed. Any other suspect is being checked already, so this node
+    /// only notes that another member has declared it dead.
     pub(crate) fn handle_reported_death(
         &mut self,
         now: Time,
@@ -60,8 +61,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Handles gossip that a member has crashed. A live member gets one probe to check that. A dead
-    /// one is only noted as crashed, so that this node passes its death on as a crash too.
+    /// Handles gossip that a member has crashed. A live member is noted as crashed and refusing,
+    /// and gets one probe. A dead one is only noted, so that its death is passed on as a crash.
     pub(crate) fn handle_reported_crash(
         &mut self,
         now: Time,
@@ -80,7 +81,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Arms the probe of a member that is reported dead. It is delayed if the budget is used up.
+    /// Stores the report of a death, unless the member has one, and arms the probe that checks it.
+    /// The probe gets a random delay if the budget of this period is used up.
     fn schedule_check(
         &mut self,
         now: Time,
@@ -101,25 +103,26 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         self.detection.suspicions.reports.insert(member, report);
     }
 
-    /// Returns true once if the probe of a reported member is due.
+    /// Returns true once if the probe of a reported member is due. For a reported crash, it also
+    /// closes the member's open probe, so that the caller starts a new one.
     pub(crate) fn take_due_check(&mut self, now: Time, member: MemberIdx) -> bool {
         let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };
         let Some(timer) = report.timer.take_if(|timer| timer.at <= now) else { return false };
         self.cx.deadlines.cancel(timer);
-        // An open probe may wait for relays that the reporter of a crash has asked already, so a
-        // new probe replaces it. But repeated reports must not keep every probe from ending, so an
-        // old suspect keeps its probe.
+        // The open probe is closed, because it may wait for relays that the reporter has asked
+        // already. A member that has been suspect for over an interval keeps its probe. Otherwise
+        // repeated reports could close each probe before it fails, and no verdict would follow.
         let suspicion = self.detection.suspicions.get(member);
-        let is_old =
+        let keeps_probe =
             suspicion.is_some_and(|it| now.since(it.started) > self.cx.config.probe_interval);
-        if self.detection.suspicions.crashed.contains(&member) && !is_old {
+        if self.detection.suspicions.crashed.contains(&member) && !keeps_probe {
             self.detection.probes.close_for_member(member, &mut self.cx.deadlines);
         }
         true
     }
 
-    /// Gossips a reported crash, because the member's host has refused a connection. Returns false
-    /// if there is no such report.
+    /// Marks a reported crash as confirmed, and gossips it the first time. Call it after the
+    /// member's host has refused a connection. Returns false if there is no report of a crash.
     pub(in crate::engine::detection) fn confirm_report(
         &mut self,
         now: Time,
@@ -134,8 +137,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         is_crash
     }
 
-    /// Ends the check of a report after this node's `probe` has failed too. Returns true if that
-    /// has made the member dead.
+    /// Ends the check of a reported death, after this node's `probe` has failed too. For a crash,
+    /// it marks the member dead, gossips that, and returns true. Any other report is dropped.
     pub(in crate::engine::detection) fn apply_report(&mut self, now: Time, probe: &Probe) -> bool {
         let member = probe.member;
         let suspicions = &mut self.detection.suspicions;
@@ -143,7 +146,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             return false;
         };
         let Some(record) = self.cx.table.get(member).copied() else { return false };
-        // One failed probe is enough only for a crash, and only if this node is not cut off.
+        // A crash is dropped too if this node may be cut off, and the host has not refused it.
         let is_isolated = self.detection.receive_clock.is_stopped() && !report.is_confirmed;
         if is_isolated || !suspicions.crashed.contains(&member) {
             suspicions.crashed.remove(&member);
@@ -160,9 +163,9 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         true
     }
 
-    /// Drops a reported death, because the member runs. Other members may still list it as dead,
-    /// so it must refute. It receives a suspicion for that: if it were the leader, a report of its
-    /// death would make it step down.
+    /// Drops a reported death, and sends the member a suspicion. Call it after the member has shown
+    /// that it runs. Others may still list it as dead, so it must refute. It is not sent the death
+    /// itself, because that would make a leader step down.
     pub(in crate::engine::detection) fn reject_report(&mut self, member: MemberIdx) {
         let suspicions = &mut self.detection.suspicions;
         let Some(report) = suspicions.end_report(member, &mut self.cx.deadlines) else { return };
@@ -176,13 +179,14 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Informs a member that returns that it was dead here. It may have refuted only the suspicion,
-    /// and a leader must learn that it was replaced.
+    /// May send a returning member its record as dead, so call it before that record changes. The
+    /// member may have refuted only the suspicion, and a leader must learn that it was replaced.
     pub(crate) fn report_former_death(&mut self, member: MemberIdx) {
         if !self.cx.checks_verdicts() {
             return;
         }
-        // While the death is gossiped, few members may have it, so all report. Later, a few do.
+        // While the death is still gossiped, few members may have it, so each of them sends it.
+        // Later, about `FORMER_DEATH_REPORTS` random members do.
         let is_gossiped = self.gossiper().queued_update(member).is_some();
         let is_chosen = is_gossiped || self.cx.rng.below(self.cx.table.n()) < FORMER_DEATH_REPORTS;
         if is_chosen && self.cx.take_correction() {

@@ -2,6 +2,8 @@
 //!
 //! `docs/internals/protocol.md` has the table of the transitions between the phases. `reprobe.rs`
 //! makes those after a failed probe, and `verdict.rs` those after the tolerated pause.
+//!
+//! A *report* is a gossiped death that this node still checks with a probe of its own.
 
 pub(crate) mod accusers;
 pub(crate) mod confirmations;
@@ -92,6 +94,7 @@ impl Suspicion {
         if let Phase::Expired(_, retries) = self.phase { retries } else { 0 }
     }
 
+    /// A suspicion that is not gossiped yet comes from this node's own probe, so it is a finder's.
     pub(super) fn role(&self) -> Role {
         self.silence().map_or(Role::Finder, |silence| silence.role)
     }
@@ -164,14 +167,14 @@ impl Suspicions {
         self.get(member).map(|suspicion| suspicion.confirmations.accusers).unwrap_or_default()
     }
 
-    /// Removes a reaped member from all accusers, because its index may be reused.
+    /// Removes a reaped member as accuser, reporter and crashed member: its index may be reused.
     pub(crate) fn forget_accuser(&mut self, member: MemberIdx) {
         self.suspects.values_mut().for_each(|suspicion| suspicion.confirmations.remove(member));
         self.reports.values_mut().for_each(|report| report.forget_reporter(member));
         self.crashed.remove(&member);
     }
 
-    /// Returns true if this node gossips the crash of a member that it still checks.
+    /// Returns true if a member is reported as crashed, and its host has refused this node too.
     #[inline]
     pub(crate) fn has_confirmed_report(&self, member: MemberIdx) -> bool {
         !self.reports.is_empty() && self.reports.get(&member).is_some_and(|it| it.is_confirmed)
@@ -248,7 +251,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         self.records().record(member, MemberState::Suspect, record.incarnation, cause);
     }
 
-    /// Marks an Alive member as Suspect, because other members suspect it.
+    /// Marks an Alive member as Suspect because others suspect it, and starts its tolerated pause.
     pub(crate) fn mark_suspect(
         &mut self,
         now: Time,
@@ -260,8 +263,9 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         self.start_waiting(now, member, Role::Follower);
     }
 
-    /// Marks a member as Dead or Left, and ends its suspicion. The caller decides whether to gossip
-    /// the change.
+    /// Marks a member as Dead or Left, and drops its suspicion and the evidence of a crash. This
+    /// node then tries to reconnect to a dead member, and closes the probes of one that has left.
+    /// The caller decides whether to gossip the change.
     pub(crate) fn mark_gone(
         &mut self,
         now: Time,
@@ -282,8 +286,9 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Marks a suspect as Alive again, because it has answered this node. Only this node's view
-    /// changes. Others may still gossip the suspicion, so this node ignores it for some time.
+    /// Drops a reported death of a member, and marks a suspect as Alive again in this node's view.
+    /// Call it after the member has answered this node. If the suspicion was gossiped, this node
+    /// stops gossiping it, and ignores it for some time, because others may still send it.
     pub(crate) fn confirm_alive(&mut self, now: Time, member: MemberIdx) {
         self.reject_report(member);
         let Some(record) = self.cx.table.get(member).copied() else { return };
@@ -305,8 +310,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Handles a member that has answered this node, but has not refuted the suspicion of others in
-    /// time. Its accusers may have no path to it, so this node sends it the suspicion.
+    /// Sends a member the suspicion that this node ignores, once in a probe interval while its
+    /// refutation is overdue. The member has answered this node, but its accusers may not reach it.
     pub(crate) fn forward_ignored_suspicion(&mut self, now: Time, member: MemberIdx) {
         let Some(alive) = self.detection.suspicions.confirmed_alive.get_mut(&member) else {
             return;

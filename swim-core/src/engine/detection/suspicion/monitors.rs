@@ -43,6 +43,7 @@ pub(crate) struct MonitorStreams {
 }
 
 impl MonitorStreams {
+    /// Takes one of the streams of this probe interval. Returns false when none is left.
     fn take(&mut self, now: Time, probe_interval: Duration) -> bool {
         if now >= self.until {
             *self = Self { opened: 0, until: now + probe_interval };
@@ -96,8 +97,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             || self.detection.contacts.is_bridge(now, self.cx.config.probe_interval)
     }
 
-    /// Returns how many packets this node may send to a suspect in a probe interval. The member
-    /// that has found the failure sends a whole probe, and the others share `max_monitors` packets.
+    /// Returns how many packets this node may send to a suspect in a probe interval. A node that
+    /// has found the failure sends a whole probe, and the others share `max_monitors` packets.
     pub(in crate::engine::detection) fn share_of_packets(
         &self,
         now: Time,
@@ -114,8 +115,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         (self.cx.config.max_monitors / self.cx.table.alive().max(1)).max(1)
     }
 
-    /// Pings a suspect during its pause, once in each probe interval. So two outages with a gap
-    /// between them do not add up.
+    /// Pings a suspect during its pause, if this node has a share of the packets. Call it once in
+    /// each probe interval, so that two outages with a gap between them do not add up. If the
+    /// previous ping has failed, this node also adds itself to the accusers.
     pub(super) fn monitor_suspect(&mut self, now: Time, member: MemberIdx) {
         let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member) else { return };
         let share = self.share_of_packets(now, member);
@@ -140,7 +142,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let lifetime = self.cx.config.probe_interval * STREAM as u32;
         let has_recent_stream = last.is_some_and(|opened| now.since(opened) < lifetime);
         if has_recent_stream {
-            // A refusal ends a stream early. A driver that reports no results would hide that.
+            // A second stream is opened only if the first may have ended early by a refusal. That
+            // is always possible with a driver that reports no results.
             let may_have_ended =
                 self.is_refusing(member) || !self.detection.crashes.has_connected();
             let affords_stream_per_ping = share > STREAM;
@@ -155,9 +158,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.suspicions.get(suspect).is_some_and(|it| it.is_refusing)
     }
 
-    /// Sends a suspect a ping and the suspicion in one datagram. Repeats both by stream if the
-    /// caller `wants_stream`, or if only streams reach the member. As in a probe, `seq` starts a
-    /// block of sequence numbers, and the stream gets the last one.
+    /// Sends a suspect a ping and the suspicion in one datagram, and records the ping. If a stream
+    /// is left, it repeats both by stream when the caller `wants_stream` or only streams reach the
+    /// member. `seq` starts a block of sequence numbers, and the stream gets the last one.
     pub(in crate::engine::detection) fn ping_suspect(
         &mut self,
         now: Time,
@@ -166,6 +169,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         wants_stream: bool,
     ) {
         let to = Dest::Member(member);
+        // The suspect can refute without the names of its accusers.
         let without_evidence = |it| Rumor { age: None, accusers: Accusers::default(), ..it };
         let accusation = self.gossiper().accusation_of(member).map(without_evidence);
         self.cx.transmit(to, Message::Ping { seq }, self.out);
@@ -174,8 +178,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let needs_stream = self.only_streams_reach(member);
         let is_stream_due = (wants_stream || needs_stream) && self.cx.tries_streams();
-        let has_stream = is_stream_due
-            && (!self.is_stream_limited(now, member) || self.take_monitor_stream(now));
+        let is_limited = is_stream_due && self.is_stream_limited(now, member);
+        let has_stream = if is_limited { self.take_monitor_stream(now) } else { is_stream_due };
         if has_stream {
             if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
                 suspicion.last_stream = Some(now);
@@ -186,7 +190,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 self.cx.send_by_stream(to, Message::Gossip(&[rumor]), self.out);
             }
         } else if is_stream_due {
-            // No stream is left. The suspect may be reachable now without this node noticing.
+            // No stream is left, so a return could be missed. The unreached time starts again.
             self.detection.suspicions.set_unreached_since(member, now);
         }
         // A missing ack shows nothing if the member needs a stream, and got only a datagram.
@@ -223,7 +227,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         member: MemberIdx,
     ) -> bool {
         let unanswered = self.detection.recent_pings.unanswered_for(now, member);
-        unanswered >= self.indirect_timeout()
-            && self.detection.receive_clock.has_answer_since(now.before(unanswered))
+        let first_ping = now.before(unanswered);
+        let has_timed_out = unanswered >= self.indirect_timeout();
+        has_timed_out && self.detection.receive_clock.has_answer_since(first_ping)
     }
 }

@@ -21,8 +21,9 @@ use crate::time::Time;
 const LAST_CONFIRMATION: f64 = 0.75;
 
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
-    /// Moves a suspicion on after a failed probe. `accusers` have pinged the member in vain. There
-    /// are none if this node may be cut off.
+    /// Starts a suspicion after a failed probe, or moves it to its next phase. The member is
+    /// declared dead if the probe was its last one, or confirms a crash. `accusers` have pinged the
+    /// member in vain. There are none if this node may be cut off.
     pub(in crate::engine::detection) fn handle_probe_failure(
         &mut self,
         now: Time,
@@ -66,7 +67,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Gossips a suspicion that was local so far.
+    /// Starts the tolerated pause of a suspicion that was local so far, and gossips the suspicion,
+    /// unless this node gossips the member's crash already.
     pub(super) fn gossip_suspicion(
         &mut self,
         now: Time,
@@ -107,8 +109,9 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
 }
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
-    /// Handles the timer of a re-probe. Returns true if the caller must start a whole probe, as for
-    /// a local suspicion or a possible crash. A gossiped suspect normally gets only a ping.
+    /// Handles the timer of a re-probe, and normally arms it again for the next interval. Returns
+    /// true if the caller must start a whole probe, as for a local suspicion or a possible crash. A
+    /// gossiped suspect normally gets only a ping, which is sent here.
     #[must_use]
     pub(crate) fn reprobe_timed_out(&mut self, now: Time, member: MemberIdx) -> bool {
         let is_named = self.cx.config.timers == Timers::Named;
@@ -118,6 +121,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return false;
         };
         self.cx.deadlines.cancel(timer);
+        // The first accuser is no confirmation, so an equal number is still too few.
         let lacks_confirmations =
             suspicion.confirmations.accusers.len() <= self.cx.config.confirmations as usize;
         let is_local = suspicion.silence().is_none();
@@ -135,9 +139,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         is_named && lacks_confirmations
     }
 
-    /// Handles an ack that belongs to no open probe. A suspect that answers late is not silent. A
-    /// relay could keep old acks, so a relayed one counts only if its ping was sent during the
-    /// suspicion.
+    /// Ends a suspicion after an ack that belongs to no open probe, and records the ack's path. A
+    /// relay could keep old acks, so a relayed ack must answer a ping from during the suspicion.
     pub(in crate::engine::detection) fn handle_late_ack(
         &mut self,
         now: Time,
@@ -152,14 +155,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if !accepts_late_acks || !(is_direct || answers_suspicion) {
             return;
         }
-        // An older ack by stream may follow one by datagram, which has ended another suspicion. It
-        // does not show that datagrams fail.
+        // The path of an older ack by stream is not recorded. That ack may follow one by datagram,
+        // which has ended another suspicion, so it does not show that datagrams fail.
         let is_old_stream_ack = is_stream_seq(seq) && !answers_suspicion;
         if is_direct && !is_old_stream_ack {
             self.cx.table.record_path(member, is_stream_seq(seq));
         }
+        // An open probe is closed, because the member is slow: the probe would time out too, and
+        // start a new suspicion. After the sign of a crash, the probe goes on to check that sign.
         if !self.detection.crashes.has_closed_watch(now, member) {
-            // The member is slow, so an open probe would time out too, and start a new suspicion.
             self.detection.probes.close_for_member(member, &mut self.cx.deadlines);
         }
         self.suspector().confirm_alive(now, member);

@@ -1,5 +1,5 @@
-//! The verdict on a silent member: this node has not reached it for the tolerated pause, and a probe
-//! that started after that has failed.
+//! The verdict on a silent member: this node has not reached it for the tolerated pause, and a
+//! probe that started after that has failed.
 //!
 //! The node's own outages do not count towards the pause, until another member reports the death.
 //! Nothing shortens the pause itself. `crash/` has the only other way to a death. The protocols of
@@ -23,7 +23,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         if self.cx.has_listening_clock() { self.detection.receive_clock.time(now) } else { now }
     }
 
-    /// Starts the tolerated pause of a suspect.
+    /// Starts the tolerated pause of a suspect, and arms the timers of its first ping and its end.
     ///
     /// All members start it when the suspicion is gossiped, so that their verdicts are close
     /// together. If all were relays of the first probe, they count from that probe instead.
@@ -58,14 +58,15 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         length.saturating_sub(silent)
     }
 
-    /// Records that another member has reported the death of this node's suspect. The silence is
-    /// then no longer explained by this node's own trouble.
+    /// Records that another member has reported the death of a suspect. This node's own outages
+    /// then count as silence too, so the timer is set again. A local suspicion starts its pause.
     pub(crate) fn record_other_verdict(&mut self, now: Time, member: MemberIdx) {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
         let is_first = !suspicion.has_other_verdict;
         suspicion.has_other_verdict = true;
-        // Each node that joins waits a whole pause for the suspects in its first member list. So a
-        // series of joins could keep a dead member listed. Member lists omit an unconfirmed member.
+        // A member that was suspect when this node learned of it becomes unconfirmed, so that the
+        // lists which this node sends omit it. Each node that joins would wait a whole pause for it
+        // again, and a series of joins could keep a dead member listed.
         if suspicion.is_taken_over {
             self.cx.table.unconfirmed.insert(member);
         }
@@ -76,7 +77,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Moves the end of a suspicion after its accusers have changed.
+    /// Sets the timer of a suspicion in the phase `Waiting` to the time that is left now.
     pub(super) fn rearm_expiry(&mut self, now: Time, member: MemberIdx) {
         if let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member) {
             self.expire_after(now, member, self.time_left(now, member, silence));
@@ -91,8 +92,10 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Handles the timer of a suspicion. It fires at the end of the pause, and then in each probe
-    /// interval until a verdict. Returns true if the caller must start the last probe.
+    /// Handles the timer of a suspicion, which fires at the end of the pause, and then in each
+    /// probe interval until a verdict. The suspicion goes on waiting if time is left, and otherwise
+    /// expires. Returns true if the caller must start the last probe. If the settings need no last
+    /// probe, the suspect is declared dead at once.
     #[must_use]
     pub(crate) fn suspicion_timed_out(&mut self, now: Time, member: MemberIdx) -> bool {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
@@ -112,7 +115,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             return false;
         }
         if retries == 0 {
-            // An open probe began within the pause, so it cannot be the last. Its acks still count.
+            // A probe from within the pause cannot be the last, so it ends. Its acks still count.
             self.detection.probes.close_for_member(member, &mut self.cx.deadlines);
         }
         self.detection.suspicions.set_phase(member, Phase::Expired(silence, retries));
@@ -120,7 +123,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         !self.detection.probes.is_open(member)
     }
 
-    /// Returns true, and arms the timer again, if this node has not listened for long enough.
+    /// Returns true if the suspect has not been silent for long enough on this node's clock. The
+    /// suspicion then returns to the phase `Waiting`, and its timer is armed again.
     fn keep_waiting(&mut self, now: Time, member: MemberIdx, mut silence: Silence) -> bool {
         let received_nothing = self.detection.receive_clock.messages() == silence.messages_before;
         let left = match self.cx.config.timers {
@@ -140,13 +144,13 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
         self.cx.stats.deaf += 1;
         self.detection.suspicions.set_phase(member, Phase::Waiting(silence));
-        // The listening clock may stand still just before the end. The timer must not spin then.
+        // The minimum delay keeps the timer from spinning if the clock stops just before the end.
         self.expire_after(now, member, left.max(self.cx.config.probe_timeout / 2));
         true
     }
 
-    /// Handles a probe that has failed although this node reaches others. If the member's pause is
-    /// over, this was its last probe, and it is declared dead.
+    /// Declares a suspect dead if its suspicion has expired, or lets it wait again if time is left
+    /// after all. Call it after a probe has failed although this node reaches others.
     pub(in crate::engine::detection) fn decide(&mut self, now: Time, member: MemberIdx) {
         if let Some(Phase::Expired(silence, _)) = self.detection.suspicions.phase(member)
             && !self.keep_waiting(now, member, silence)
@@ -164,7 +168,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let by = if reason == Reason::Crashed { Some(self.cx.table.me) } else { first_accuser };
         self.mark_gone(now, member, MemberState::Dead, record.incarnation, Cause { by, reason });
         self.gossiper().enqueue(now, member, Some(0));
-        // The member may still run, and can refute only a death that it receives.
+        // The member may still run, so the node that found the failure sends it a death to refute.
         if is_finder && self.cx.config.mechanisms.buddy {
             self.gossiper().send_record(member, Dest::Member(member));
         }
