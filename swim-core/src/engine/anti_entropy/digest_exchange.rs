@@ -44,14 +44,14 @@ impl AntiEntropy {
         delay
     }
 
-    /// Lets a view hash follow the next pings, because all updates have been gossiped.
+    /// Lets a view hash follow the next pings. Call it after all updates have been gossiped.
     pub(crate) fn expect_checks(&mut self) {
         self.checks = CHECKS;
     }
 }
 
 impl<P: Profile> Engine<P> {
-    /// Compares views with a random live member.
+    /// Compares views and recent events with a random live member, and sends it some forced leaves.
     pub fn start_sync<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.start(now, out);
         let target = self.cx.sample(1, |_| true).first().copied();
@@ -63,8 +63,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Sends a view hash after a ping that carried no updates, if the broadcast queue is empty.
-    /// After a ping with updates, the hash would exceed the `fanout` messages of a period.
+    /// Sends a member a view hash if one is still due and the broadcast queue is empty. Call it
+    /// after a ping without updates, so that the period stays within its `fanout` messages.
     pub(crate) fn check_view<O: Output<P>>(&mut self, member: MemberIdx, out: &mut O) {
         let is_due = self.anti_entropy.checks > 0 && self.dissemination.queue.len() == 0;
         let is_enabled = self.cx.config.mechanisms.checks && self.cx.config.fanout > 1;
@@ -104,7 +104,7 @@ impl<P: Profile> Engine<P> {
         let digest = DigestRef::Versions { of: 1, buckets: &[0], versions: &versions };
         let to = Dest::Member(peer);
         if self.only_streams_reach(peer) {
-            // Each probe of such a member starts a comparison.
+            // No view hash follows, because each probe of such a member starts a comparison.
             self.cx.send_by_stream(to, Message::Digest(digest), out);
         } else {
             self.cx.transmit(to, Message::Digest(digest), out);
@@ -112,6 +112,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
+    /// Answers a digest that differs from this node's view with the next step of the exchange.
     pub(crate) fn handle_digest<O: Output<P>>(
         &mut self,
         source: &Source<P::Address>,
@@ -134,7 +135,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Handles bucket hashes: answers with the members of the buckets that differ.
+    /// Answers bucket hashes with the short versions of the members in the buckets that differ.
     fn handle_buckets<O: Output<P>>(
         &mut self,
         back: Dest<P::Address>,
@@ -161,8 +162,8 @@ impl<P: Profile> Engine<P> {
         self.cx.transmit(back, Message::Digest(digest), out);
     }
 
-    /// Handles the members of some buckets: sends those that the other side lacks, and asks for
-    /// those that this node lacks.
+    /// Compares the `versions` in some `buckets` of a digest with `of` buckets. Sends the records
+    /// that the other side lacks, and asks for those that this node lacks.
     fn handle_versions<O: Output<P>>(
         &mut self,
         source: &Source<P::Address>,
@@ -186,8 +187,9 @@ impl<P: Profile> Engine<P> {
             }
         }
         mine.sort_unstable();
-        theirs.retain(|version| mine.binary_search(version).is_err());
-        self.send_delta(source, &missing_there, &theirs, out);
+        let mut missing_here = theirs;
+        missing_here.retain(|version| mine.binary_search(version).is_err());
+        self.send_delta(source, &missing_there, &missing_here, out);
     }
 
     fn send_delta<O: Output<P>>(
@@ -202,8 +204,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Merges the records that differ. Answers with those that the other side wants or has in an
-    /// outdated version.
+    /// Merges the records that differ, but only checks a reported failure of a live member. Answers
+    /// with the records that the other side wants or has in an outdated version.
     pub(crate) fn handle_delta<O: Output<P>>(
         &mut self,
         now: Time,
@@ -229,7 +231,8 @@ impl<P: Profile> Engine<P> {
         self.send_delta(source, &answer, &[], out);
     }
 
-    /// Merges one update of a `Delta`. Returns this node's record if the other side needs it.
+    /// Merges one update of a `Delta`. Returns this node's record if the other side needs it. If
+    /// the update was outdated and the member is gone here, the member gets the record too.
     fn merge_delta_update<O: Output<P>>(
         &mut self,
         now: Time,
@@ -240,13 +243,13 @@ impl<P: Profile> Engine<P> {
         let Rumor { member, state, incarnation, .. } = update.rumor;
         let outcome = self.merger(out).apply(now, origin, update);
         let is_gone = !self.cx.table.is_live(member);
-        // The other side still suspects a member that has died or left here. A record at a lower
-        // incarnation would be outdated there, and the two would answer each other without end.
+        // The other side still suspects a member that has died or left here. It gets no record at a
+        // lower incarnation: that would be outdated there, and the answers would never end.
         let has_missed_end = state == MemberState::Suspect
             && is_gone
             && self.incarnation_of(member) == Some(incarnation);
-        // After an absence, an unconfirmed member is sent at incarnation 0. Two returning nodes
-        // would exchange that without end.
+        // An unconfirmed member is left out. After an absence, it is sent at incarnation 0, and two
+        // returning nodes would exchange that without end.
         let has_newer_record =
             outcome == MergeOutcome::Outdated && !self.cx.table.is_unconfirmed(member);
         if !has_newer_record && !has_missed_end {
@@ -267,9 +270,9 @@ impl<P: Profile> Engine<P> {
         failed && rumor.member != self.cx.table.me && self.cx.table.is_live(rumor.member)
     }
 
-    /// Probes a reported member at once. Half a cluster may be reported at once, so the number of
-    /// such probes in a period is limited. Beyond the limit, the member moves to the front of the
-    /// probe order.
+    /// Checks a member that a `Delta` reports as failed. An Alive member is probed at once. Half a
+    /// cluster may be reported, so beyond a limit for each period, the member only moves to the
+    /// front of the probe order. For a suspect, only a reported death is noted.
     fn probe_reported<O: Output<P>>(
         &mut self,
         now: Time,
@@ -284,7 +287,7 @@ impl<P: Profile> Engine<P> {
         let is_monitored =
             self.cx.checks_verdicts() && self.state(member) == Some(MemberState::Suspect);
         if is_monitored {
-            // The member is a suspect here, so its monitors ping it already.
+            // The monitors of a suspect ping it already.
             if is_verdict {
                 self.suspector(out).record_other_verdict(now, member);
             }

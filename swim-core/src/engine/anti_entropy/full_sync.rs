@@ -11,8 +11,9 @@ use crate::member::MemberState;
 use crate::time::Time;
 
 impl<P: Profile> Engine<P> {
-    /// Answers a request for all members. A node that has not caught up after an absence sends only
-    /// its own record. The peer then asks again, and can relay this node's probes meanwhile.
+    /// Answers a request for all members with the event clock and the full view. A node that has
+    /// not caught up after an absence sends only its own record in place of the view. The peer then
+    /// asks again, and can relay this node's probes meanwhile.
     pub(crate) fn handle_sync_request<O: Output<P>>(
         &mut self,
         source: &Source<P::Address>,
@@ -31,8 +32,9 @@ impl<P: Profile> Engine<P> {
         self.cx.transmit(back, Message::Sync(&all), out);
     }
 
-    /// Merges a full view. If the view answers this node's request, this node sends back the
-    /// members that the view lacked.
+    /// Merges a full view. If the view answers this node's request, the join ends: this node sends
+    /// back the members that the view lacked, schedules an early comparison, keeps trying the
+    /// silent seeds, and releases the user events that waited for the join.
     pub(crate) fn handle_sync<O: Output<P>>(
         &mut self,
         now: Time,
@@ -47,7 +49,7 @@ impl<P: Profile> Engine<P> {
         let origin = UpdateOrigin { source: *source, reason: Reason::AntiEntropy, spread };
         let limit = self.membership.incarnation_limit.alive;
         let mut up_to_date: Vec<MemberIdx> = Vec::with_capacity(updates.len());
-        // The view may lack this node.
+        // One more place is reserved, because the view may lack this node.
         self.cx.table.reserve(updates.len() + 1);
         for update in own_updates_last(self.cx.table.me, limit, updates) {
             if self.merger(out).apply_record(now, &origin, update) != MergeOutcome::Outdated {
@@ -64,7 +66,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Sends back the live members that a view lacked.
+    /// Sends back the live members that are not among the `up_to_date` ones of a received view.
     fn send_missing_members<O: Output<P>>(
         &mut self,
         source: &Source<P::Address>,
@@ -92,7 +94,8 @@ impl<P: Profile> Engine<P> {
         self.cx.table.known().filter(|(member, _)| !self.cx.table.is_unconfirmed(*member))
     }
 
-    /// The record of a member with its address and metadata, as anti-entropy sends it.
+    /// The record of a member with its address and metadata, as anti-entropy sends it. A member
+    /// that is unconfirmed after an absence is sent as a [`question`], without them.
     pub(crate) fn full_rumor(&self, member: MemberIdx) -> Rumor {
         if self.cx.table.is_unconfirmed(member) {
             return question(member);
@@ -101,7 +104,8 @@ impl<P: Profile> Engine<P> {
         let mut rumor =
             rumor_about(member, &self.cx.table, suspicions, &self.membership.forced_leaves);
         rumor.with_profile = true;
-        // A suspicion from a full sync has no accuser. Gossip sends it as Alive, but this does not.
+        // `rumor_about` turns a suspicion without an accuser, as from a full sync, into Alive. That
+        // is meant only for gossip, so it is undone here.
         if suspicions.has_no_accuser(member) && !suspicions.is_local(member) {
             rumor.state = MemberState::Suspect;
         }

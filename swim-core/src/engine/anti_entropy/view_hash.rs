@@ -1,7 +1,7 @@
 //! One hash over all live members and one per bucket, updated with each change.
 //!
 //! Each hash is the sum of the hashes of its members. So the order of changes does not matter, and
-//! a change costs two additions.
+//! a change costs two additions. `identity` hashes a member's name, and `version` its record.
 
 use crate::hash::mix;
 use crate::member::Incarnation;
@@ -47,7 +47,7 @@ impl ViewHash {
     }
 }
 
-/// The bucket of a member among `of` buckets, a power of two: the upper bits of its identity.
+/// The bucket of a member among `of` buckets, a power of two: the top bits of a hash.
 pub(crate) fn bucket_of(identity: u64, of: usize) -> usize {
     if of <= 1 { 0 } else { (mix(identity) >> (64 - of.trailing_zeros())) as usize }
 }

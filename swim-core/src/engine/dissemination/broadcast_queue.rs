@@ -136,7 +136,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.enqueue_sent(now, self.cx.table.me, Some(0), Urgency::Urgent, 0);
     }
 
-    /// Queues an update that was already sent to `sent` members.
+    /// Queues an update that was already sent to `sent` members, in place of an older one, and arms
+    /// a gossip round. A full queue drops its last update. A short queue brings the round forward.
     pub(crate) fn enqueue_sent(
         &mut self,
         now: Time,
@@ -157,12 +158,12 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.arm_round(now);
     }
 
-    /// Counts an update that another member gossips while it is in this node's queue. It has spread
-    /// already, so this node sends it less often (feedback with a counter: Demers et al. 1987,
+    /// Counts an update that another member gossips as half a transmission of the same queued
+    /// update. It has spread already, so it should leave the queue sooner (Demers et al. 1987,
     /// section 1.4). `message` is the number of the received message, which counts once.
     pub(crate) fn count_repetition(&mut self, rumor: &Rumor, message: u64) {
         let member = rumor.member;
-        // Members must receive these updates whatever others gossip.
+        // These updates keep all transmissions: members must receive them whatever others gossip.
         let is_essential = member == self.cx.table.me
             || (rumor.state == MemberState::Suspect && self.cx.checks_verdicts());
         if !self.cx.config.mechanisms.feedback || is_essential {
@@ -185,8 +186,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         }
     }
 
-    /// Takes one transmission of a queued update, to send it directly to a member. Returns false if
-    /// the update has reached its retransmit limit.
+    /// Counts one transmission of a member's queued update, which the caller sends directly. The
+    /// update leaves the queue at its retransmit limit. Returns false if none is queued.
     pub(crate) fn take_transmission(&mut self, member: MemberIdx) -> bool {
         let Some((priority, entry)) = self.queued_update(member) else { return false };
         self.dequeue(member);
@@ -209,12 +210,13 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.enqueue_sent(now, member, None, Urgency::CanWait, sent);
     }
 
-    /// Returns the retransmit limit of a member's update. It is `limit`, with two exceptions.
+    /// Returns the retransmit limit of a member's update, as a weight. It is normally `limit`. This
+    /// node's leave has no limit, and a suspicion has half of it if the caller runs the timers.
     pub(crate) fn retransmit_limit(&self, member: MemberIdx, limit: u32) -> u32 {
         let has_own_timers = self.cx.config.timers == Timers::Owned;
         // Members that do not know this node yet ignore its leave, and may add it just afterwards.
         // So the leave is gossiped until a timer completes it. A caller that runs the timers may
-        // never fire that one.
+        // never fire that timer, so the limit stays then.
         if member == self.cx.table.me && has_own_timers && self.membership.is_leaving() {
             return u32::MAX;
         }
@@ -266,7 +268,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.cx.stats.ages_sum += u64::from(age);
     }
 
-    /// Drops the update that was sent most often if the queue is full.
+    /// Drops the last update in the order of sending, if the queue is full.
     fn make_room_in_queue(&mut self) {
         if self.dissemination.queue.len() < self.cx.config.queue_size {
             return;
@@ -276,6 +278,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.cx.stats.broadcasts_dropped += 1;
     }
 
+    /// Adds an entry, and stores its slot in the member's record. The queue must have room.
     pub(crate) fn requeue(&mut self, priority: Priority, entry: UpdateEntry) {
         let handle = self.dissemination.queue.heap.push(priority, entry);
         debug_assert!(self.dissemination.queue.len() <= self.cx.config.queue_size);

@@ -49,7 +49,8 @@ impl Burst {
 }
 
 impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
-    /// Counts a new member that this node has to pass on, and decides how it spreads.
+    /// Counts a new member that this node has to pass on. Within the period's quota, it spreads by
+    /// gossip. Beyond that, the next gossip rounds are set to start comparisons.
     pub(crate) fn count_new_member(&mut self) -> Spread {
         let (config, n) = (&self.cx.config, self.cx.table.n());
         let burst = &mut self.dissemination.burst;
@@ -62,8 +63,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         Spread::ByComparisons
     }
 
-    /// Starts the comparison of a gossip round, if a burst is spreading. Several comparisons at
-    /// once would all bring the same records.
+    /// Sends a view hash to one random member, if a burst is spreading, and counts the round.
+    /// Several comparisons at once would all bring the same records.
     pub(crate) fn compare_for_burst(&mut self) {
         if !self.dissemination.burst.is_spreading() {
             return;

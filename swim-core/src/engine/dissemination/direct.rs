@@ -15,7 +15,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.send_rumor(self.rumor(member, 0), to);
     }
 
-    /// Sends as many of the gossiped suspicions as fit into `room`, from a random one on.
+    /// Sends `target` the gossiped suspicions of others that fit into `room`, from a random one on.
     pub(crate) fn repeat_suspicions(&mut self, target: MemberIdx, mut room: Room) {
         let suspects = self.suspicions.suspects.keys();
         let count = suspects.len();
@@ -38,8 +38,9 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.send_by_working_path(to, Message::Gossip(&[rumor]));
     }
 
-    /// Sends a member this node's record of it, so that the member can refute it. An unvalidated
-    /// address gets a short update, without the member that ordered a forced leave.
+    /// Sends this node's record of a member, so that the receiver can refute or adopt it. Nothing
+    /// is sent once the period's budget is used up. A bare address is not validated, so it gets a
+    /// forced leave as a short normal one, without the member that ordered it.
     pub(crate) fn send_correction(&mut self, member: MemberIdx, to: Dest<P::Address>) {
         if !self.cx.take_correction() {
             return;
@@ -51,8 +52,9 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.send_rumor(rumor, to);
     }
 
-    /// Corrects a `source` that takes a crashed member for live. It has missed the gossip of the
-    /// crash and cannot see the evidence itself, so it would wait for the whole tolerated pause.
+    /// Sends the death of a crashed `member` to `source`, if that is another member at its own
+    /// address. Call it when `source` treats `member` as live. It has then missed the gossip and
+    /// cannot see the evidence itself, so it would wait for the whole tolerated pause.
     #[inline]
     pub(crate) fn send_missed_crash(&mut self, member: MemberIdx, source: &Source<P::Address>) {
         if self.suspicions.crashed.contains(&member)
@@ -93,7 +95,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         let me = self.cx.table.me;
         // A member could accuse this node without end, so each period has a limit of answers. It
         // does not apply if the caller runs the periods (`Timers::Named`).
-        if self.cx.config.timers == Timers::Named || self.cx.budget.take_correction() {
+        let is_unlimited = self.cx.config.timers == Timers::Named;
+        if is_unlimited || self.cx.budget.take_correction() {
             self.send_own_record_back(to);
         }
         self.enqueue_sent(now, me, Some(0), Urgency::Urgent, 1);
@@ -126,8 +129,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         }
     }
 
-    /// Sends its own record to a member that answered neither by datagram nor by stream. One of
-    /// the paths may be blocked, and a packet may be lost on the other.
+    /// Sends a member its own record by datagram and, if streams are enabled, by stream. One of the
+    /// paths may be blocked, and a packet may be lost on the other.
     pub(crate) fn send_record_by_both_paths(&mut self, member: MemberIdx) {
         let rumor = self.rumor(member, 0);
         self.cx.transmit(Dest::Member(member), Message::Gossip(&[rumor]), self.out);
@@ -136,8 +139,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         }
     }
 
-    /// Returns true if an update may be the leave message of a member that only streams reach. The
-    /// source address of a stream does not identify the member.
+    /// Returns true if an update may be the leave message of a member that only streams reach. Its
+    /// source is then no known member, because the source address of a stream identifies none.
     pub(crate) fn is_leave_by_stream(&self, source: &Source<P::Address>, leave: &Rumor) -> bool {
         source.member.is_none()
             && leave.removed() == Removal::No

@@ -33,12 +33,14 @@ struct LastSent {
 }
 
 impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
-    /// Brings the next gossip round forward, at most once in an interval.
+    /// Brings an armed gossip round forward, at most once in the present interval between rounds.
+    /// That interval is longer than the configured one where each round has to open streams.
     pub(crate) fn hurry_gossip(&mut self, now: Time) {
         let interval = self.stream_fallback.gossip_interval(&self.cx.config);
         if self.dissemination.queue.hurried.is_some_and(|last| now.since(last) < interval) {
             return;
         }
+        // The round still waits a moment, so that changes that happen together share datagrams.
         let soon = now + self.cx.config.gossip_interval / GATHER;
         if self.cx.deadlines.deadline(Timer::Gossip).is_some_and(|at| at > soon) {
             self.dissemination.queue.hurried = Some(now);
@@ -46,7 +48,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         }
     }
 
-    /// Arms the next gossip round, if there is a member to send it to.
+    /// Arms the next gossip round, unless it is armed already or there is no member to send it to.
     #[inline]
     pub(crate) fn arm_round(&mut self, now: Time) {
         if self.cx.table.others() > 0
@@ -57,6 +59,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         }
     }
 
+    /// Arms a round one interval after the last one, but no sooner than [`GATHER`] allows.
     fn arm_next_round(&mut self, now: Time) {
         let interval = self.stream_fallback.gossip_interval(&self.cx.config);
         let passed = now.since(self.dissemination.queue.last_round);
@@ -66,7 +69,9 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
 }
 
 impl<P: Profile> Engine<P> {
-    /// Sends the next queued updates and user events to `fanout` members, and arms the next round.
+    /// Sends the next queued updates and user events to `fanout` members, and arms the next round
+    /// if more wait. In a burst of joins, it also starts a comparison of views. If the queue is
+    /// empty afterwards, the next pings are followed by view hashes.
     pub(crate) fn gossip_round<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.dissemination.queue.round = self.dissemination.queue.round.wrapping_add(1);
         self.dissemination.queue.last_round = now;
@@ -74,8 +79,8 @@ impl<P: Profile> Engine<P> {
         let has_only_events = self.dissemination.queue.len() == 0 && self.user_events.has_waiting();
         let targets =
             if has_only_events { self.next_event_targets() } else { self.round_targets(now) };
-        // After a healed partition or a mass join, one datagram for each target would take too many
-        // rounds.
+        // A long queue gets several datagrams for each target. After a healed partition or a mass
+        // join, one datagram would take too many rounds.
         let datagrams = (self.dissemination.queue.len() / LONG_QUEUE).clamp(1, MOST_DATAGRAMS);
         let mut last = LastSent::default();
         for &target in targets.iter() {
@@ -124,8 +129,8 @@ impl<P: Profile> Engine<P> {
         last.by_datagram = by_datagram;
     }
 
-    /// Picks the members for a round. After a mass failure, suspects are left out if possible,
-    /// because most of the gossip would go to the victims.
+    /// Picks random members for a round, but not the subject of a lone suspicion or refutation.
+    /// After a mass failure, suspects are left out if possible, because they would get most gossip.
     fn round_targets(&mut self, now: Time) -> Sample {
         let (fanout, interval) = (self.cx.config.fanout, self.cx.config.probe_interval);
         let suspicions = &self.detection.suspicions;
@@ -146,7 +151,8 @@ impl<P: Profile> Engine<P> {
     fn subject_of_round(&self) -> Option<MemberIdx> {
         let queue = &self.dissemination.queue;
         let has_other_work = queue.len() != 1 || self.user_events.has_waiting();
-        if has_other_work || !self.cx.checks_verdicts() || self.cx.table.others() < 2 {
+        let has_other_target = self.cx.table.others() >= 2;
+        if has_other_work || !self.cx.checks_verdicts() || !has_other_target {
             return None;
         }
         let (priority, update) = queue.heap.at(0)?;

@@ -1,5 +1,5 @@
 //! Piggyback (SWIM, section 4.1): fill the rest of a datagram with the updates that are next in the
-//! queue.
+//! queue. The *evidence* of an update is its age and its accusers, which need a further message.
 
 use super::Gossiper;
 use super::broadcast_queue::{SENT, UpdateEntry};
@@ -112,20 +112,20 @@ pub(crate) fn rumor_about<P: Profile>(
 }
 
 impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
-    /// Sends `first` and queued updates in the datagram of a ping or an ack. `room` is what that
-    /// message leaves free, before this node's name in it is counted.
+    /// Adds `first` and queued updates to the datagram of a ping or an ack, if datagrams reach
+    /// `to`. `room` is what that message leaves free, before this node's name in it is counted.
     pub(crate) fn piggyback(
         &mut self,
         first: Option<Rumor>,
         room: Room,
         to: Dest<P::Address>,
     ) -> Filled {
-        let unreachable = match to {
+        let needs_stream = match to {
             Dest::Member(member) => self.stream_fallback.only_streams_reach(self.cx, member),
             Dest::Address(_) => self.stream_fallback.only_streams_pass(&self.cx.config),
         };
-        if unreachable {
-            // The datagram would be lost, but its updates would count as sent.
+        if needs_stream {
+            // Nothing is added, because the updates would count as sent in a datagram that is lost.
             return Filled { updates: 0, bytes_left: room.bytes, repeats: 0 };
         }
         let room = room.without(self.cx.table.profile(self.cx.table.me).wire_len(false));
@@ -151,10 +151,10 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         filled
     }
 
-    /// Sends `count` datagrams to one member. Returns the bytes that the last one leaves free.
+    /// Sends `count` datagrams of updates to a member. Returns the bytes left free in the last one.
     ///
-    /// No update is in two of them. Refutations stay at the front of the queue, and would spend all
-    /// their transmissions on a few members.
+    /// Updates return to the queue only at the end, so that none is sent twice. A refutation would
+    /// otherwise return to the front, and spend all its transmissions on a few members.
     pub(crate) fn send_datagrams(&mut self, to: MemberIdx, count: usize, room: Room) -> usize {
         let mut bytes_left = room.bytes;
         for _ in 0..count {
@@ -167,7 +167,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     }
 
     /// Moves the next updates from the queue into the buffer, until that has `max` or is full. The
-    /// buffer already has `first`. Call [`requeue_taken`](Self::requeue_taken) afterwards.
+    /// buffer already has `first`. Updates at their retransmit limit are dropped, and so are those
+    /// that fit no datagram. Call [`requeue_taken`](Self::requeue_taken) afterwards for the others.
     fn take_next(&mut self, first: Option<Rumor>, max: usize, mut room: Room) -> Filled {
         let retransmit_limit = self.cx.retransmit_weight();
         let mut misfits = 0;
@@ -205,8 +206,9 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         }
     }
 
-    /// Adds all queued updates to the buffer and counts them as sent. That is four times as fast as
-    /// to take out each update and put it back. Changes nothing if they do not all fit.
+    /// Adds all queued updates to the empty buffer and counts them as sent. That is four times as
+    /// fast as to take out each update and put it back. Returns `None` and changes nothing if the
+    /// queue is long, or an update does not fit or has reached its retransmit `limit`.
     fn fill_with_whole_queue(&mut self, max: usize, mut room: Room, limit: u32) -> Option<Filled> {
         let updates = self.dissemination.queue.len();
         if updates > max.min(SHORT_QUEUE) {
@@ -227,7 +229,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
                 return None;
             }
             // The message can be repeated until the first of its updates reaches its limit.
-            repeats = repeats.min((weight_left - 1) / SENT);
+            let sends_after_this = (weight_left - 1) / SENT;
+            repeats = repeats.min(sends_after_this);
         }
         self.count_whole_queue_as_sent(repeats);
         Some(Filled { updates, bytes_left: room.bytes, repeats })
@@ -270,8 +273,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         rumors.iter().position(overflows).unwrap_or(rumors.len())
     }
 
-    /// Adds an update to the buffer. Returns false if there is no room for it, or if it needs its
-    /// accusers and the datagram cannot carry them.
+    /// Adds an update to the buffer, and takes its bytes from `room`. Returns false if there is no
+    /// room for it, or if it needs its accusers and the datagram cannot carry them.
     #[inline(always)]
     pub(crate) fn put(&mut self, rumor: &Rumor, room: &mut Room) -> bool {
         let rumors = &self.dissemination.rumors;
