@@ -14,7 +14,7 @@ const SEARCHES: u32 = 8;
 /// Maximum number of streams in a period that this node opens as a relay.
 const RELAY_STREAMS: u32 = 32;
 
-/// The unused limits of this protocol period.
+/// The unused limits of this period. Each `take_*` uses one unit, or returns false if none is left.
 #[derive(Debug, Clone)]
 pub(crate) struct Budget {
     corrections: u32,

@@ -36,7 +36,7 @@ impl<P: Profile> Context<P> {
         Self { config, rng, table, deadlines, budget: Budget::new(), stats: Stats::default() }
     }
 
-    /// Arms a timer and reports it.
+    /// Arms a timer with a delay of at least [`LEAST_DELAY`], and reports its deadline to `out`.
     pub(crate) fn arm<O: Output<P>>(
         &mut self,
         timer: Timer,
@@ -97,8 +97,8 @@ impl<P: Profile> Context<P> {
         available
     }
 
-    /// Picks at most `k` random live members that `fit`, neighbours first. O(k), unless most
-    /// members do not fit.
+    /// Picks at most `k` random live members that `fit`, neighbours first. Any other member that it
+    /// picks becomes a neighbour. O(k), unless most members do not fit.
     pub(crate) fn sample(&mut self, k: usize, fits: impl Fn(MemberIdx) -> bool) -> Sample {
         let mut chosen = Sample::new();
         chosen.fill(k, self.table.nearest(), &mut self.rng, &fits);
@@ -123,8 +123,9 @@ impl<P: Profile> Context<P> {
         }
     }
 
-    /// Returns the member to probe in this period. The shared schedule decides first, then the turn
-    /// of the neighbours, then the probe order. A member promoted there goes before the neighbours.
+    /// Takes the member to probe in this period: from the shared schedule, else from the
+    /// neighbours, else from the probe order. The target becomes a neighbour, if this node keeps
+    /// neighbours.
     #[inline]
     pub(crate) fn target_of_period(&mut self, now: Time) -> Option<MemberIdx> {
         if let Some(member) = self.table.scheduled_target(now) {
@@ -132,6 +133,7 @@ impl<P: Profile> Context<P> {
             return Some(member);
         }
         let others = self.table.others();
+        // The neighbours wait while a member was moved to the front of the probe order.
         if let Some(neighbours) = &mut self.table.neighbours
             && !self.table.ring.has_promoted()
             && let Some(neighbour) = neighbours.next_target(others)
@@ -181,12 +183,12 @@ impl<P: Profile> Context<P> {
         self.checks_verdicts() || self.probes_twice() || !self.config.tolerate_pause.is_zero()
     }
 
-    /// Returns true if this node takes silence as a sign that it is isolated.
+    /// Returns true if this node concludes from silence that it is isolated. Needs `Timers::Owned`.
     pub(crate) fn detects_isolation(&self) -> bool {
         self.config.timers == Timers::Owned && self.guards_against_isolation()
     }
 
-    /// Like [`detects_isolation`](Self::detects_isolation), also if the caller runs the timers.
+    /// Returns true if `deaf_guard` is on, and enough others are live that silence means isolation.
     pub(crate) fn guards_against_isolation(&self) -> bool {
         self.config.mechanisms.deaf_guard && self.table.others() >= MIN_OTHERS
     }

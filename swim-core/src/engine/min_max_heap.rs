@@ -173,10 +173,10 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
         self.put(b, at_a);
     }
 
-    /// Returns true if `a` belongs above `b`, on a level where `first` is the order of parent to
-    /// child.
-    fn is_above(&self, a: usize, b: usize, first: Ordering) -> bool {
-        self.key_at(a).cmp(&self.key_at(b)) == first
+    /// Returns true if the entry at `a` belongs above the one at `b`. `on_top` is `Less` if the
+    /// smaller key belongs above, and `Greater` if the greater one does.
+    fn is_above(&self, a: usize, b: usize, on_top: Ordering) -> bool {
+        self.key_at(a).cmp(&self.key_at(b)) == on_top
     }
 
     /// Moves the entry at `place` up to where it belongs.
@@ -185,21 +185,22 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
             return;
         }
         let parent = (place - 1) / 2;
-        let first = first_on_level_of(place);
-        if self.is_above(place, parent, first.reverse()) {
+        let on_top = on_top_at(place);
+        // The parent's level has the opposite order. The entry rises along one kind of level only.
+        if self.is_above(place, parent, on_top.reverse()) {
             self.swap(place, parent);
-            self.rise_by_two(parent, first.reverse());
+            self.rise_by_two(parent, on_top.reverse());
         } else {
-            self.rise_by_two(place, first);
+            self.rise_by_two(place, on_top);
         }
     }
 
-    /// Moves the entry at `place` up over the levels with the same order.
-    fn rise_by_two(&mut self, mut place: usize, first: Ordering) {
+    /// Moves the entry at `place` up from grandparent to grandparent, whose levels have its order.
+    fn rise_by_two(&mut self, mut place: usize, on_top: Ordering) {
         let entry = self.order[place];
         while place > 2 {
             let grandparent = (place - 3) / 4;
-            if entry.0.cmp(&self.key_at(grandparent)) != first {
+            if entry.0.cmp(&self.key_at(grandparent)) != on_top {
                 break;
             }
             self.put(place, self.order[grandparent]);
@@ -210,9 +211,9 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
 
     /// Moves the entry at `place` down to where it belongs.
     fn sink(&mut self, mut place: usize) {
-        let first = first_on_level_of(place);
-        while let Some(next) = self.first_below(place, first) {
-            if !self.is_above(next, place, first) {
+        let on_top = on_top_at(place);
+        while let Some(next) = self.highest_below(place, on_top) {
+            if !self.is_above(next, place, on_top) {
                 break;
             }
             self.swap(next, place);
@@ -222,20 +223,20 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
             }
             // The entry has skipped a level of the opposite order, and may belong on that level.
             let between = (next - 1) / 2;
-            if self.is_above(between, next, first) {
+            if self.is_above(between, next, on_top) {
                 self.swap(between, next);
             }
             place = next;
         }
     }
 
-    /// The child or grandchild that belongs highest.
-    fn first_below(&self, place: usize, first: Ordering) -> Option<usize> {
+    /// Returns the place of the child or grandchild that belongs highest in the order `on_top`.
+    fn highest_below(&self, place: usize, on_top: Ordering) -> Option<usize> {
         let start = 4 * place + 3;
         if let Some([a, b, c, d]) = self.order.get(start..start + 4) {
             // Selects one of four grandchildren without branches, which are often mispredicted.
             let best = |x: (K, usize), y: (K, usize)| {
-                select_unpredictable((y.0 < x.0) == first.is_lt(), y, x)
+                select_unpredictable((y.0 < x.0) == on_top.is_lt(), y, x)
             };
             let left = best((a.0, start), (b.0, start + 1));
             let right = best((c.0, start + 2), (d.0, start + 3));
@@ -248,7 +249,7 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
         let mut best = None;
         for range in [leaves, grandchildren] {
             for place in range {
-                if best.is_none_or(|best| self.is_above(place, best, first)) {
+                if best.is_none_or(|best| self.is_above(place, best, on_top)) {
                     best = Some(place);
                 }
             }
@@ -264,10 +265,9 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
     }
 }
 
-/// The order of parent to child on the level of `place`: `Less` on even levels, `Greater` on odd
-/// ones.
+/// Returns whether the smaller key belongs on top (`Less`, on even levels) or the greater one.
 #[inline]
-fn first_on_level_of(place: usize) -> Ordering {
+fn on_top_at(place: usize) -> Ordering {
     if (place + 1).ilog2().is_multiple_of(2) { Ordering::Less } else { Ordering::Greater }
 }
 

@@ -230,7 +230,7 @@ impl Reason {
         }
     }
 
-    /// Returns true if a node refutes such a change of its own record.
+    /// Returns true if a change of the node's own record with this reason is its refutation.
     pub(crate) fn is_refuted(self) -> bool {
         self == Self::Refutation || self.is_removal()
     }

@@ -17,8 +17,8 @@ const SEARCH_FANOUT: usize = 2;
 const SEARCH_PLACES: usize = 16;
 
 impl<P: Profile> Engine<P> {
-    /// Probes the next Alive members before their periods. At one probe a period, the last of many
-    /// failed members would be found much later than the first.
+    /// Probes up to [`SEARCH_FANOUT`] Alive members at once, the next ones of the probe order. At
+    /// one probe a period, the last of many failed members would be found very late.
     pub(super) fn search_for_failures<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         let mut started = 0;
         for _ in 0..SEARCH_PLACES {
@@ -34,7 +34,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Probes a live member. Returns true if the ping carried updates.
+    /// Probes a live member, unless this node has left. Returns true if the ping carried updates.
     pub(crate) fn probe<O: Output<P>>(
         &mut self,
         now: Time,
@@ -59,7 +59,8 @@ impl<P: Profile> Engine<P> {
         if !self.has_gossip() && self.cx.table.state(member) == Some(MemberState::Alive) {
             return false;
         }
-        // Updates take one message, and user events another. Evidence needs a further one.
+        // Updates take one message, and user events another. The evidence (the ages and accusers
+        // of the updates) is sent only if a further message is left.
         let event_messages = usize::from(self.user_events.has_waiting());
         let evidence = messages_left > 1 + event_messages;
         let mut accusation = self.gossiper(out).accusation_of(member);
@@ -73,7 +74,8 @@ impl<P: Profile> Engine<P> {
         let mut room = self.room_beside(wire_size::PROBE);
         room.evidence = evidence;
         let filled = self.gossiper(out).piggyback(accusation, room, to);
-        if messages_left > 1 || filled.updates == 0 {
+        let has_message_for_events = messages_left > 1 || filled.updates == 0;
+        if has_message_for_events {
             self.gossip_events(to, filled.bytes_left, out);
         }
         filled.updates > 0

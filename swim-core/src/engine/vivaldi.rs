@@ -87,13 +87,14 @@ impl Coordinates {
         if source.address != cx.table.address(member) {
             return None;
         }
-        // Members ping in a fixed order, so with a fixed gap some would never get the coordinate.
+        // The gap is random, because members ping in a fixed order and some would always miss out.
         self.acks_left = ACKS_PER_COORDINATE - 1 + self.rng.below(3) as u8;
         Some(self.own())
     }
 
-    /// Updates this node's coordinate from a measured round trip and the coordinate in the ack. If
-    /// the ack has none, the member's latest coordinate is used.
+    /// Stores the coordinate of an ack, and moves this node's own by the measured round trip. If
+    /// the ack has none, the member's latest one is used. An absurd coordinate is only counted, and
+    /// an absurd round trip moves nothing.
     pub(crate) fn update_own<P: Profile>(
         &mut self,
         cx: &mut Context<P>,
@@ -130,18 +131,18 @@ impl Coordinates {
         }
     }
 
-    fn keep(&mut self, member: MemberIdx, coordinate: Coordinate, known: usize) {
+    fn keep(&mut self, member: MemberIdx, coordinate: Coordinate, member_count: usize) {
         let at = member.0 as usize;
         if at >= self.of.len() {
             // Make room for all known members at once, not again for each higher index.
-            let len = known.max(at + 1);
+            let len = member_count.max(at + 1);
             make_room(&mut self.of, len);
             self.of.resize(len, None);
         }
         self.of[at] = Some(coordinate);
     }
 
-    /// Moves this node's coordinate by one measured round trip to a member at `there`.
+    /// Adjusts this node's error, position and height to one round trip to a member at `there`.
     fn sample(&mut self, round_trip: Duration, there: Coordinate) {
         let round_trip = (micros(round_trip) as f64).max(1.0);
         let place = there.position();
@@ -172,13 +173,13 @@ impl Coordinates {
         self.height = (self.height + step * height_share).clamp(LEAST_HEIGHT, MOST);
     }
 
-    /// Limits a force to [`OUTLIER`] times the usual one, which is the median.
+    /// Limits a force to [`OUTLIER`] times the usual one, `spread`, and then updates `spread`.
     fn limit_force(&mut self, force: f64) -> f64 {
         if self.spread == 0.0 {
             self.spread = force.abs().max(LEAST_SPREAD);
         }
         let most = OUTLIER * self.spread;
-        // Follow the median, which lying members cannot move while they are a minority.
+        // Equal steps up and down lead to the median, which a lying minority cannot move.
         let greater = force.abs() > self.spread;
         self.spread *= if greater { 1.0 + SPREAD_GAIN } else { 1.0 - SPREAD_GAIN };
         self.spread = self.spread.max(LEAST_SPREAD);
