@@ -33,7 +33,7 @@ impl LogLimit {
         Self { repeat_interval, max_per_minute, logged: VecDeque::new() }
     }
 
-    /// Returns true if this subject may be logged now. O(256).
+    /// Returns true if this subject may be logged now, and then counts it as logged. O(256).
     pub(crate) fn take_line(&mut self, subject: impl Hash, now: Instant) -> bool {
         // A collision would only hide a line, so the key need not be secret.
         let subject = Secret::default().hash(subject);

@@ -29,7 +29,7 @@ const SPREAD_TIME: Duration = Duration::from_secs(10);
 const MAX_CHANGES: usize = 1_024;
 
 impl RecentChanges {
-    /// Records the keys whose values differ between `before` and `after`.
+    /// Records the keys whose values differ between `before` and `after`, and drops old entries.
     fn record(
         &mut self,
         before: &HashMap<String, String>,
@@ -72,7 +72,7 @@ impl LocalMetadata {
         }
     }
 
-    /// Changes metadata at run time.
+    /// Changes metadata at run time, and saves the overlay. Returns whether that has changed.
     pub(crate) fn change(
         &mut self,
         env: &mut Env,
@@ -85,7 +85,7 @@ impl LocalMetadata {
         Ok(self.replace_overlay(env, overlay))
     }
 
-    /// Applies a new configuration under the changes at run time; see [`Overlay`].
+    /// Applies a new configuration under the [`Overlay`]. Returns whether the overlay has changed.
     pub(crate) fn configure(
         &mut self,
         env: &mut Env,
@@ -120,7 +120,7 @@ impl LocalMetadata {
         Ok(())
     }
 
-    /// Queues the changes at run time to be saved. Returns `false` if they equal the last ones.
+    /// Replaces the overlay, and asks the caller to store it. Returns false if it is unchanged.
     fn replace_overlay(&mut self, env: &mut Env, overlay: Overlay) -> bool {
         if overlay == self.overlay {
             return false;

@@ -13,7 +13,8 @@ use crate::outbox::Outbox;
 /// The payload of a ping query that members answer with their release.
 pub const VERSION_QUESTION: &str = "swim.version";
 
-/// Handles a query of any member. With `has_own_patterns`, the caller matches its patterns.
+/// Publishes a query of any member, except pings and key queries. If it may be for this node,
+/// [`handle_match`] follows: at once, or after the caller has matched its own patterns.
 pub(crate) fn handle_query(
     env: &mut Env,
     id: u64,
@@ -36,23 +37,25 @@ pub(crate) fn handle_query(
     if !query.nodes.is_empty() && !query.nodes.contains(&local.id) {
         return;
     }
-    let is_equal = query.metadata.iter().all(|(key, value)| local.metadata.get(key) == Some(value));
+    let is_match = query.metadata.iter().all(|(key, value)| local.metadata.get(key) == Some(value));
     let was_origin_live = env.is_live(query.origin.as_str());
     let is_filter_outdated = metadata.has_changed_recently(&query.metadata, env.now);
     let incoming = IncomingQuery { event, query, id, was_origin_live, is_filter_outdated };
     if has_own_patterns && !incoming.query.metadata.is_empty() {
         env.events.push_back(Event::MatchQuery(incoming));
     } else {
-        handle_match(env, incoming, is_equal);
+        handle_match(env, incoming, is_match);
     }
 }
 
-/// Acknowledges a query that matches this node's metadata, and passes it to the caller.
+/// Acknowledges a query whose filter matches, and passes it to the caller. The node answers a ping
+/// itself, and does not acknowledge a key query. It declines key queries without a keyring, and the
+/// queries of programs while it leaves.
 pub(crate) fn handle_match(env: &mut Env, incoming: IncomingQuery, is_match: bool) {
     let query = &incoming.query;
     if !is_match {
-        // The asking node may still expect an answer because of a former value. It ignores the
-        // decline if it does not.
+        // A former value may have matched, so the asking node may expect an answer. The decline
+        // ends its wait, and is ignored if it expects none.
         if incoming.is_filter_outdated {
             decline(env, &incoming, Decline::NoHandler);
         }

@@ -50,7 +50,7 @@ impl ReceivedQueries {
         self.0.iter().rposition(|it| it.id == incoming.id && it.origin == incoming.query.origin)
     }
 
-    /// Returns the members that wait for an answer that was not given, or only a moment ago.
+    /// Returns the members whose open query has no answer, or one younger than [`HEAD_START`].
     pub(crate) fn waiting(&self, now: Instant) -> impl Iterator<Item = &MemberId> {
         let is_open = move |it: &&Entry| it.answered.is_none_or(|at| now < at + HEAD_START);
         self.current(now).filter(is_open).map(|it| &it.origin)

@@ -2,7 +2,7 @@
 //!
 //! All members must count a member's wait for the lead from the same moment. Gossip carries only the
 //! latest record, and a member may receive nothing for the tolerated pause. So the end of a shorter
-//! standby leaves a mark for that time.
+//! standby leaves a *mark* in the node's metadata for that time.
 
 use std::time::{Duration, Instant};
 
@@ -60,7 +60,8 @@ impl Standby {
     }
 }
 
-/// Returns for how long a member can miss all updates. After that, this node steps back anyway.
+/// Returns for how long a member can miss all updates. After a longer silence, this node's wait for
+/// the lead begins again anyway.
 fn longest_silence(env: &Env) -> Duration {
     env.protocol.tolerated_pause() + 2 * env.protocol.probe_interval()
 }

@@ -99,14 +99,14 @@ impl Place {
 
     /// Returns true if the member was still missing at the end of the run with this epoch.
     ///
-    /// Releases before 0.6.0 keep the mark of a member that returns. They neither renew its epoch
-    /// nor keep its time, so each of these shows that no such release has run since.
+    /// Releases before 0.6.0 keep the mark of a member that returns. But they drop `missing_since`,
+    /// and do not renew the mark's epoch. So either one shows that no such release has run since.
     pub(crate) fn is_missing_after(&self, epoch: u32) -> bool {
         self.is_missing() && (self.missing_since.is_some() || self.since == missing_mark(epoch))
     }
 
-    /// Returns the time of the last change on both clocks. A clock that was set back since does not
-    /// make it lie in the future. A mark without a time counts as new.
+    /// Returns the time of the last change on both clocks. A time in the future counts as now: the
+    /// clock was set back, or `since` is the mark of a missing member without `missing_since`.
     pub(crate) fn changed_at(&self, clock: &NodeClock) -> (Instant, SystemTime) {
         let (now, system_now) = (clock.now(), clock.system_time());
         let since = self.missing_since.unwrap_or(self.since);
@@ -121,6 +121,7 @@ impl Place {
     }
 }
 
+/// The value of `since` that marks a member as missing. The highest epoch has the lowest mark.
 fn missing_mark(epoch: u32) -> u64 {
     u64::MAX - u64::from(epoch)
 }

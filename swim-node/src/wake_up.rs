@@ -45,6 +45,7 @@ impl WakeUp {
         (lasted >= MIN_STANDSTILL).then_some(lasted)
     }
 
+    /// Keeps a standstill for the log. After a long one, the waiting packets count as stale.
     pub(crate) fn record_standstill(&mut self, env: &mut Env, lasted: Duration) {
         if lasted >= LONG_STANDSTILL {
             env.stale_until = env.time + BACKLOG_TIME;
@@ -52,7 +53,7 @@ impl WakeUp {
         self.standstill = Some((lasted, env.protocol.stats().own_refutations));
     }
 
-    /// Logs the standstill, after the packets that have waited show its consequences.
+    /// Logs the last standstill once. Call it after the waiting packets, which show any suspicion.
     pub(crate) fn finish(&mut self, env: &Env) {
         let Some((lasted, refutations)) = self.standstill.take() else { return };
         let was_suspected = env.protocol.stats().own_refutations > refutations;

@@ -66,7 +66,7 @@ impl Encryption {
         check_encrypted(seal.seal(carrier, packet), counters)
     }
 
-    /// Like [`encrypt`](Self::encrypt), for a packet of a link.
+    /// Like [`encrypt`](Self::encrypt), for a link. `chain` ties the packet to the one before it.
     pub(crate) fn encrypt_chained(
         &self,
         chain: Carrier,
@@ -107,7 +107,7 @@ impl Encryption {
     }
 }
 
-/// Returns true if a packet was encrypted. Counts and logs an error.
+/// Returns true if `result` is no error. Counts an error, and logs errors ever more rarely.
 fn check_encrypted(result: Result<(), SealError>, counters: &mut Counters) -> bool {
     let Err(error) = result else { return true };
     counters.seal_errors += 1;

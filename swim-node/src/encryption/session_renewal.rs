@@ -14,7 +14,7 @@ use crate::outbox::origin::Origin;
 /// Shortest lifetime of a session. Other members remember the IDs of all sessions to detect
 /// replays.
 const MIN_LIFETIME: Duration = Duration::from_secs(1);
-/// Shortest lifetime of a session after a sign that usually has another cause: a network without
+/// Shortest lifetime of a session after a symptom that usually has another cause: a network without
 /// datagrams, or a failed host.
 const MIN_LIFETIME_UNSURE: Duration = Duration::from_secs(600);
 
@@ -26,7 +26,7 @@ pub(crate) struct SessionRenewal {
 
 impl SessionRenewal {
     /// Starts a new session, unless the present one is younger than `min_lifetime`.
-    fn renew(&mut self, env: &Env, min_lifetime: Duration) {
+    fn renew_if_older(&mut self, env: &Env, min_lifetime: Duration) {
         if self.renewed_at.is_none_or(|at| env.now >= at + min_lifetime) {
             self.renewed_at = Some(env.now);
             env.encryption.renew_session();
@@ -35,25 +35,25 @@ impl SessionRenewal {
 
     /// Starts a new session if neither the probed member nor a relay answered. If the packets of
     /// all members are dropped as replays, no suspicion reaches this node, and failed probes are
-    /// the only sign.
+    /// the only symptom.
     pub(crate) fn after_failed_probe(&mut self, env: &Env, report: &ProbeReport) {
         if !report.relays.iter().any(|(_, nacked)| *nacked) {
-            self.renew(env, MIN_LIFETIME);
+            self.renew_if_older(env, MIN_LIFETIME);
         }
     }
 
-    /// Starts a new session before this node refutes that it is suspect or dead.
+    /// Starts a new session if the event is this node's own refutation, before that is sent.
     pub(crate) fn after_refutation(&mut self, env: &Env, event: &ProtocolEvent) {
         if event.kind == EventKind::Refuted && event.member.as_str() == env.own_name() {
-            self.renew(env, MIN_LIFETIME);
+            self.renew_if_older(env, MIN_LIFETIME);
         }
     }
 
-    /// Starts a new session if a dead member sends to this single-node cluster. The member can
-    /// refute its death only after it has received the report, and there is no relay to ask.
+    /// Starts a new session if a dead member sends to this single-node cluster. The member may be
+    /// dropping the report of its death as a replay, and there is no relay to reveal that.
     pub(crate) fn after_dead_sender(&mut self, env: &Env, origin: &Origin) {
         if env.is_single_node() && matches!(origin, Origin::Unvalidated { remembered: true, .. }) {
-            self.renew(env, MIN_LIFETIME);
+            self.renew_if_older(env, MIN_LIFETIME);
         }
     }
 
@@ -64,12 +64,13 @@ impl SessionRenewal {
             matches!(kind, Kind::Plain(MessageRef::Ack { .. } | MessageRef::LocatedAck { .. }))
         };
         if messages.iter().map(Kind::read).any(shows_loss) {
-            self.renew(env, MIN_LIFETIME_UNSURE);
+            self.renew_if_older(env, MIN_LIFETIME_UNSURE);
         }
     }
 
-    /// Starts a new session after a stream of this node brought no answer.
+    /// Starts a new session. Call it after a failed stream: the peer may have taken it for a
+    /// replay.
     pub(crate) fn after_failed_stream(&mut self, env: &Env) {
-        self.renew(env, MIN_LIFETIME_UNSURE);
+        self.renew_if_older(env, MIN_LIFETIME_UNSURE);
     }
 }

@@ -39,7 +39,8 @@ pub enum ExtensionError {
 }
 
 /// Returns the metadata value that announces this node's extensions. Fails if the user's own cannot
-/// run. An optional or built-in one is left out if the codec or the metadata does not allow it.
+/// run. An optional or built-in one is left out if the codec or the metadata does not allow it. The
+/// built-in ones are announced only beside another extension.
 pub(crate) fn metadata_value(
     extensions: &[Box<dyn Extension>],
     optional: impl IntoIterator<Item = ExtensionId>,
@@ -91,13 +92,14 @@ pub(crate) fn list(
     let list = numbers.join(",");
     // The entry, its key and its value each have a tag and a length.
     let len = 6 + Member::EXTENSIONS.len() + list.len();
+    // The list fits if the options stay valid with a metadata limit that is higher by `len`.
     match (Options { metadata_limit: options.metadata_limit + len, ..options.clone() }).validate() {
         Ok(()) => Ok(list),
         Err(_) => Err(ExtensionError::NoRoom { len }),
     }
 }
 
-/// Returns true if a member has announced this extension.
+/// Returns true if a member has announced this extension. Only the start of a long list is read.
 pub(crate) fn has(member: &MemberRecord, id: ExtensionId) -> bool {
     let list = member.metadata.get(Member::EXTENSIONS).unwrap_or_default();
     let numbers = list.as_bytes().split(|byte| *byte == b',');

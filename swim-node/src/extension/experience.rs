@@ -25,6 +25,7 @@ impl Experience {
         self.last_answer = Some(now);
     }
 
+    /// Counts the peer as silent for a while, unless it is so already or has just answered.
     pub(super) fn record_silence(&mut self, now: Instant) {
         let is_congested = self.last_answer.is_some_and(|at| now - at < RECENT_ANSWER);
         if !is_congested && !self.was_silent(now) {

@@ -13,7 +13,8 @@ use super::{Context, SendError, Transfer};
 /// Shortest time between two copies by stream. Without a link, the first may have arrived unnoticed.
 pub(crate) const STREAM_PAUSE: Duration = Duration::from_secs(1);
 
-/// Sends a short frame about a parcel. It is not worth a connection of its own.
+/// Sends a short frame about a parcel by datagram, and also on a link if the path calls for a
+/// stream. The frame is not worth a connection of its own.
 pub(crate) fn send_note(cx: &mut Context<'_>, to: &MemberId, frame: &[u8], need: Need) {
     let _ = cx.send(to, frame);
     if cx.path(to).adds_cheap_copy(need) {
@@ -37,9 +38,10 @@ impl Parcel {
         self.send_with(cx, to, frame.len(), need, |_| frame);
     }
 
-    /// Sends a frame of up to `len` bytes by datagram if it fits, and a copy by stream if needed.
-    /// `encode` builds the frame with the [`Need`] of its answer. If the datagram arrives, its
-    /// answer needs no stream, so the datagram always asks for `BestEffort`.
+    /// Sends a frame of up to `len` bytes by datagram if it fits. A copy goes by stream if needed,
+    /// unless the last copy is recent, under way or has arrived. `encode` builds the frame with the
+    /// [`Need`] of its answer. The datagram always asks for `BestEffort`: if it arrives, its answer
+    /// needs no stream.
     pub(crate) fn send_with<F: AsRef<[u8]>>(
         &mut self,
         cx: &mut Context<'_>,
@@ -60,7 +62,7 @@ impl Parcel {
         }
     }
 
-    /// Sends only the copy by stream, for a parcel that [waits](Self::is_waiting).
+    /// Sends a copy by stream. If the path has no room, the parcel [waits](Self::is_waiting).
     pub(crate) fn send_copy(&mut self, cx: &mut Context<'_>, to: &MemberId, frame: &[u8]) {
         *self = match cx.start_transfer(to, frame) {
             Ok(transfer) => Self::Sent(transfer, cx.now()),

@@ -23,7 +23,7 @@ impl PathDelay {
         self.delay
     }
 
-    /// Notes the first result of a request.
+    /// Remembers how long a repeated request took. A quick result of another one lowers the delay.
     pub(crate) fn record_result(&mut self, id: u64, took: Duration, was_repeated: bool) {
         if was_repeated {
             // The path is slow, or a datagram was lost. Only a second result can show which.
@@ -35,7 +35,7 @@ impl PathDelay {
         }
     }
 
-    /// Notes a further result.
+    /// Handles a second result: raises the delay to twice the time that the first result took.
     pub(crate) fn record_duplicate(&mut self, id: u64) {
         if let Some((_, took)) = self.repeated.iter().find(|(repeated, _)| *repeated == id) {
             self.delay = (2 * *took).clamp(self.delay, MAX_DELAY);

@@ -12,7 +12,7 @@ use crate::shared_list::make_room;
 use crate::view::member_view::MemberView;
 use crate::view::members::Members;
 
-/// The peers of one extension. Each form exists only once it was read.
+/// The peers of one extension. The sorted list and the count each exist from their first use on.
 pub(super) struct Peers {
     id: ExtensionId,
     /// It copies each name, and each change moves half of it.
@@ -75,7 +75,7 @@ impl Peers {
         self.counted.get_or_init(count_all).hashes.len()
     }
 
-    /// Adds or removes a member that has changed.
+    /// Adds or removes a member that has changed, in the list and in the count if these exist.
     pub(super) fn update_member(&mut self, env: &Env, name: &str) {
         if self.sorted.get().is_none() && self.counted.get().is_none() {
             return;

@@ -44,12 +44,12 @@ pub(crate) struct Receiver {
 }
 
 impl Receiver {
-    /// Reads the parts of a packet, and returns the frames that they complete. Returns `None` if
-    /// the packet is malformed.
+    /// Reads the parts of a packet, extends the link's deadline, and returns the frames that the
+    /// parts complete. Returns `None` if the packet is malformed or exceeds a limit.
     fn read<'a>(&mut self, content: &'a [u8], now: Instant) -> Option<Frames<'a>> {
         let (lane, mut parts) = LaneId::read(content)?;
         let earned_deadline = self.deadline + TIME_PER_BYTE * u32::try_from(parts.len()).ok()?;
-        let was_idle = self.incomplete.is_empty();
+        let had_incomplete = !self.incomplete.is_empty();
         let mut frames = Vec::new();
         while !parts.is_empty() {
             let (header, rest) = parts.split_first_chunk()?;
@@ -71,7 +71,7 @@ impl Receiver {
                 return None;
             }
         }
-        if !was_idle && !self.incomplete.is_empty() {
+        if had_incomplete && !self.incomplete.is_empty() {
             // A sender that keeps a frame incomplete gets only the time that its bytes have earned.
             self.deadline = self.deadline.min(earned_deadline);
         }
@@ -129,7 +129,8 @@ pub(crate) struct InboundLinks {
 }
 
 impl InboundLinks {
-    /// Adds the link of a member, in place of its former one. Returns `None` if all places are busy.
+    /// Adds the link of a member, in place of its former one. At the limit of links, it closes an
+    /// idle or stuck one, or returns `None` if there is none.
     pub(crate) fn accept(
         &mut self,
         member: MemberId,
@@ -172,7 +173,8 @@ impl InboundLinks {
         self.receivers.get_mut(&id)
     }
 
-    /// Reads the content of a packet. Returns `None` if it is malformed.
+    /// Returns the frames that a packet completes, or `None` if it is invalid or the link unknown.
+    /// Above [`MAX_BYTES`], it closes the link with the most bytes of incomplete frames.
     pub(crate) fn read<'a>(
         &mut self,
         id: LinkId,

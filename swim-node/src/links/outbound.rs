@@ -59,13 +59,15 @@ impl OutboundLinks {
         }
     }
 
-    /// Returns the member of the link that was idle longest, or else of the one stuck longest.
+    /// Returns the member whose link was idle longest, or else stuck longest, for [`STUCK`] or
+    /// more.
     fn link_to_evict(&self, now: Instant) -> Option<&MemberId> {
         let rank = |sender: &Sender| (!sender.queue.is_empty(), sender.last_progress);
         let (member, sender) = self.senders.iter().min_by_key(|(_, sender)| rank(sender))?;
         (sender.queue.is_empty() || now - sender.last_progress >= STUCK).then_some(member)
     }
 
+    /// Queues a frame, on a new link if needed, which may evict another. Call it after `has_room`.
     pub(crate) fn send(
         &mut self,
         to: &MemberId,
@@ -90,7 +92,7 @@ impl OutboundLinks {
         self.note_change(to.clone());
     }
 
-    /// Notes that the packets or the timeouts of a link have changed.
+    /// Queues a changed link as `ready`, and brings the next timeout forward if the link needs it.
     fn note_change(&mut self, member: MemberId) {
         let due = self.senders.get(&member).map(|it| it.next_timeout());
         self.next_timeout = self.next_timeout.into_iter().chain(due).min();
@@ -119,7 +121,8 @@ impl OutboundLinks {
         self.senders.values().any(|sender| !sender.queue.is_empty())
     }
 
-    /// Returns the next packet of a ready link, or opens the connection that the link lacks.
+    /// Returns the next packet of the first `ready` link, or opens the connection that it lacks. A
+    /// link that can do neither leaves `ready`, and the next one is tried.
     pub(crate) fn next_step(&mut self, now: Instant) -> Option<Step<'_>> {
         loop {
             let member = self.ready.front()?;
@@ -156,6 +159,7 @@ impl OutboundLinks {
         }
     }
 
+    /// Handles the acknowledgement of some packets. An invalid number closes the connection.
     pub(crate) fn acknowledge(&mut self, id: LinkId, packets: usize, now: Instant) {
         let Some((member, sender)) = self.find(id) else { return };
         let member = member.clone();
@@ -166,7 +170,7 @@ impl OutboundLinks {
         }
     }
 
-    /// Closes a connection. Returns true if it had frames, which then wait for the next one.
+    /// Ends a connection. Returns true if frames wait for the next one, and else removes the link.
     pub(crate) fn disconnect(&mut self, id: LinkId, now: Instant) -> bool {
         let Some((member, sender)) = self.find(id) else { return false };
         let member = member.clone();
@@ -222,6 +226,7 @@ impl OutboundLinks {
         self.next_timeout
     }
 
+    /// Removes expired links, closes silent connections, and ends the pauses before new ones.
     pub(super) fn handle_timeout(&mut self, now: Instant) {
         if self.next_timeout.is_none_or(|due| due > now) {
             return;

@@ -85,7 +85,7 @@ impl Queue {
             if ended > 0 || begun > 0 {
                 return Some(Receipt { lane: id, ended, begun });
             }
-            // All its frames were cancelled.
+            // All unsent frames were cancelled. The lane stays only for frames in flight.
             if lane.sent.is_empty() {
                 self.lanes.remove(&id);
             }
@@ -106,7 +106,8 @@ impl Queue {
         }
     }
 
-    /// Starts all frames again, for a new connection. Earlier receipts are void.
+    /// Starts all frames again, for a new connection. Drops the cancelled ones, and those that have
+    /// started again too often. Earlier receipts are void.
     pub(super) fn rewind(&mut self) {
         self.lanes.retain(|_, lane| {
             // The frames in flight become unsent again, in front of the others.

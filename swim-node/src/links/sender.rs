@@ -69,6 +69,7 @@ impl Sender {
         }
     }
 
+    /// Adds a connection. The packet that opens it is in flight, and has no frames.
     pub(super) fn connect(&mut self, id: LinkId, now: Instant) {
         self.connection = Some(Connection {
             id,
@@ -113,7 +114,7 @@ impl Sender {
         true
     }
 
-    /// Gives up the connection, and keeps the frames for the next one.
+    /// Gives up the connection, and keeps the frames for the next one, after a pause that doubles.
     pub(super) fn disconnect(&mut self, now: Instant) -> Option<LinkId> {
         let connection = self.connection.take()?;
         self.queue.rewind();
@@ -143,7 +144,7 @@ impl Sender {
         earliest([self.retry_at, self.silence_deadline()]).map_or(end, |at| at.min(end))
     }
 
-    /// Gives up a silent connection, and returns it.
+    /// Gives up the connection if its silence deadline has passed, and then returns its ID.
     pub(super) fn check_silence(&mut self, now: Instant) -> Option<LinkId> {
         if self.silence_deadline()? > now {
             return None;

@@ -50,13 +50,16 @@ impl Window {
         }
     }
 
-    /// Doubles the window in each round trip that uses it, and halves it in each slow one.
+    /// Handles an acknowledged packet. A slow one shrinks the window by half its bytes, which
+    /// halves it in a round trip. Any other adds its bytes, if more than half of the window was
+    /// ever used.
     pub(super) fn record_ack(&mut self, len: usize, delay: Duration) {
         self.shortest_delay = self.shortest_delay.min(delay);
         let is_slow = delay > 2 * self.shortest_delay + QUEUE_DELAY;
         if is_slow {
             if self.surplus == 0 {
-                // Even the smallest window is slow, so the path has probably become longer.
+                // Only packets of the smallest window are in flight, and even these are slow. So
+                // the path has probably become longer, and the shortest delay drifts up.
                 self.shortest_delay += (delay - self.shortest_delay) / DRIFT_ACKS;
             }
             self.size = self.size.saturating_sub(len / 2).max(MIN);

@@ -60,8 +60,8 @@ impl Client {
         Self { next_block: random as u32, peers, open, bytes: 0, lanes, blocked, timers }
     }
 
-    /// Opens a request. The caller then sends it with [`send_waiting`](Self::send_waiting), unless
-    /// it is for this node.
+    /// Opens a request if the limits allow it, and starts its timeout. A request to another member
+    /// is queued: call [`send_waiting`](Self::send_waiting) next.
     pub(super) fn open(
         &mut self,
         cx: &mut Context<'_>,
@@ -99,7 +99,7 @@ impl Client {
 
     fn next_id(&mut self, to: &MemberId) -> u64 {
         let next = &mut self.peers.entry(to.clone()).or_default().next_id;
-        // The lower half counts. It is zero for a new member, and when its block is used up.
+        // An ID is a block number and a counter. The counter is 0 at first and after it wraps.
         let needs_block = *next as u32 == 0;
         if needs_block {
             *next = u64::from(self.next_block) << u32::BITS;
@@ -110,7 +110,8 @@ impl Client {
         id
     }
 
-    /// Sends the waiting requests to a member, as far as its window and the streams allow.
+    /// Sends the waiting requests to a member, the oldest first, as far as its window and the
+    /// streams allow. If a request finds no stream, the next timeout tries again.
     pub(super) fn send_waiting(&mut self, cx: &mut Context<'_>, to: &MemberId) {
         let Some(mut lane) = self.lanes.remove(to) else { return };
         // A queue is blocked once its first request finds no stream. The other queues go on.
@@ -156,7 +157,7 @@ impl Client {
         true
     }
 
-    /// Ends a request. Its caller gets the result, if there is one.
+    /// Ends a request, publishes its result if there is one, and gives its place to a waiting one.
     pub(super) fn end(
         &mut self,
         cx: &mut Context<'_>,
@@ -191,7 +192,7 @@ impl Client {
         self.open.iter().map(|(id, request)| (*id, &request.to))
     }
 
-    /// Learns the delay of a member's path from a result, before that ends its request.
+    /// Learns the delay of a member's path from a result. Call it before the request is ended.
     pub(super) fn measure_result(&self, cx: &mut Context<'_>, id: u64, from: &MemberId) {
         let now = cx.now();
         let Some(path) = cx.experience(from) else { return };
@@ -203,12 +204,12 @@ impl Client {
         }
     }
 
-    /// Notes that the handler runs. A slow handler then delays no other request.
+    /// Notes that the handler runs. The request leaves the window, so that it delays no other one.
     pub(super) fn record_running(&mut self, cx: &mut Context<'_>, id: u64) {
         let Some(request) = self.open.get_mut(&id) else { return };
         let next = request.confirm(cx);
         let to = request.to.clone();
-        // Outside of the window, it has been confirmed already or waits for its next repetition.
+        // A request outside the window keeps its timer: it is confirmed already, or is queued.
         if self.leave_window(&to, id) {
             self.set_timer(cx, id, next);
             self.send_waiting(cx, &to);
@@ -226,7 +227,7 @@ impl Client {
         }
     }
 
-    /// Repeats and ends the requests that are due. Returns the time of the next one.
+    /// Repeats or ends the due requests, and retries the blocked members. Returns the next timeout.
     pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
         while let Some(&(_, id)) = self.timers.first().filter(|(due, _)| *due <= cx.now()) {
             let request = self.open.get(&id)?;

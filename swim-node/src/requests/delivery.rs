@@ -1,7 +1,7 @@
 //! Delivers the last results of a node that leaves.
 //!
 //! Nothing confirms a result, and the leave message ends all requests to the node. So the node asks
-//! each member with a stored result for which requests it still waits, until none of them has run.
+//! each member with a stored result for the requests that it awaits, until none of them has run.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -28,7 +28,7 @@ impl Delivery {
         self.members.is_empty()
     }
 
-    /// Notes that a member may lack a result.
+    /// Notes that a member may lack a result, so that the next round asks it.
     pub(super) fn add(&mut self, cx: &mut Context<'_>, member: &MemberId) {
         self.members.insert(member.clone(), cx.now());
         let next_round = *self.next_round.get_or_insert(cx.now());

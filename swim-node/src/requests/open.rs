@@ -27,7 +27,7 @@ enum Phase {
     Unsent,
     /// It was first sent at this time, and the member has not replied.
     Sent(Instant),
-    /// The handler runs. So many further repetitions only ask for the result.
+    /// The handler runs. The number counts the further repetitions that only ask for the result.
     Running(u32),
     /// The member has stopped confirming that. The result may have been lost.
     Unconfirmed,
@@ -76,8 +76,8 @@ impl Open {
         self.transmissions > 1
     }
 
-    /// Sends the request, or asks for its result. Returns the time of the next repetition, or `None`
-    /// if a new request must wait for room.
+    /// Sends the request, asks for its result, or both. Sends nothing while a long copy is under
+    /// way. Returns the time of the next repetition, or `None` if a new request must wait for room.
     pub(super) fn transmit(&mut self, cx: &mut Context<'_>, id: u64) -> Option<Instant> {
         let is_long = !cx.path(&self.to).is_short(self.len());
         if is_long && self.parcel.is_under_way() {
@@ -124,20 +124,21 @@ impl Open {
         send_note(cx, &self.to, &frame::encode(id, Body::Repetition { need }), need);
     }
 
-    /// Counts a transmission, and advances the phase. Returns the time of the next one, if no
-    /// confirmation arrives. The pause doubles each time, and the first adds the path's delay.
+    /// Counts a transmission, and advances the phase. Returns the time of the next transmission if
+    /// no confirmation arrives, and sets `next_if_confirmed` for the other case.
     fn schedule(&mut self, cx: &Context<'_>) -> Instant {
         let now = cx.now();
         let path = cx.path(&self.to);
         let is_costly = path.is_costly(self.len());
         let time_left = self.deadline.saturating_duration_since(now);
         let first = if is_costly { STREAM_PAUSE } else { FIRST_RETRY };
+        // The pause doubles each time, and the first one adds the delay of the path.
         let mut retry = (first * 2_u32.pow(self.transmissions.min(8))).min(MAX_RETRY);
         if self.phase == Phase::Unsent {
             retry += path.delay().min(time_left / 4);
         }
         self.transmissions += 1;
-        // Near the deadline, the next question must leave time to fetch a lost result.
+        // The wait ends `RESERVE` before the deadline, which leaves time to fetch a lost result.
         let longest_wait = time_left.saturating_sub(RESERVE).max(QUICK_RETRY);
         self.next_if_confirmed = now + retry.min(longest_wait);
         match self.phase {
@@ -155,7 +156,8 @@ impl Open {
         now + retry
     }
 
-    /// Notes that the handler runs. Returns the time of the next repetition.
+    /// Notes that the handler runs, so that the next repetition only asks for the result. A costly
+    /// request asks several times before it is sent again. Returns the time of that repetition.
     pub(super) fn confirm(&mut self, cx: &Context<'_>) -> Instant {
         let is_costly = cx.path(&self.to).is_costly(self.len());
         self.phase = Phase::Running(if is_costly { SILENT_TRIES } else { 1 });

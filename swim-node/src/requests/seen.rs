@@ -13,7 +13,7 @@ pub(super) struct SeenIds {
 }
 
 impl SeenIds {
-    /// Adds an ID. Returns false if it was there.
+    /// Adds an ID. Returns false if it was there. A full list drops its least recent range.
     pub(super) fn insert(&mut self, id: u64) -> bool {
         if self.ranges.iter().any(|range| range.contains(&id)) {
             return false;

@@ -99,7 +99,8 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Passes a new request to the caller of the node, or answers a repeated one.
+    /// Passes a new request to the caller of the node, or answers a repeated one. A node that is
+    /// full or leaves declines a new request as busy.
     pub(super) fn handle_request(
         &mut self,
         cx: &mut Context<'_>,
@@ -108,6 +109,7 @@ impl Server {
     ) {
         let key = (request.from.clone(), request.id);
         let bytes = request.payload.len();
+        // Sent results are dropped first, so that only unsent ones can exceed the limits below.
         self.make_room(0);
         let is_full = self.running.len() >= MAX_RUNNING
             || self.running_bytes + bytes > MAX_RUNNING_BYTES
@@ -129,7 +131,7 @@ impl Server {
         }
     }
 
-    /// Records a new request as running, and passes it to the caller of the node.
+    /// Records a new request as running, may confirm it early, and passes it to the node's caller.
     fn start(&mut self, cx: &mut Context<'_>, key: Key, request: IncomingRequest, need: Need) {
         let (received, deadline, bytes) = (cx.now(), request.deadline, request.payload.len());
         let handler = hash_name(&request.name);
@@ -171,10 +173,11 @@ impl Server {
         }
     }
 
-    /// Returns true if too many results wait for streams. A member that takes its results in time
-    /// has a higher limit, so that a slow one cannot lock it out.
+    /// Returns true if the stored results leave no room for a request of this member. The limits
+    /// are lower if its own results wait for a stream, so that a slow member cannot lock out the
+    /// others.
     fn has_too_many_unsent(&self, member: &MemberId, now: Instant) -> bool {
-        // A member is not slow just because this node has let it send more.
+        // Results that wait because this node has confirmed requests early make no member slow.
         let has_early_backlog = self.early_backlog_end.is_some_and(|end| now < end);
         let is_slow = self.waiting.contains_key(member) && !has_early_backlog;
         let (max_results, max_bytes) = match is_slow {
@@ -184,7 +187,7 @@ impl Server {
         self.results.len() >= max_results || self.result_bytes > max_bytes
     }
 
-    /// Answers a member that asks again, if its request runs or its result is stored.
+    /// Answers a member that asks again: sends the stored result, or confirms that one will come.
     pub(super) fn handle_repetition(&mut self, cx: &mut Context<'_>, key: &Key, need: Need) {
         if let Some(running) = self.running.get_mut(key) {
             if need == Need::Reliable {
@@ -201,7 +204,8 @@ impl Server {
         }
     }
 
-    /// Stores and sends the result of a running request.
+    /// Ends a running request, and stores and sends its result. An oversized datagram waits until
+    /// the member asks again. The free call may then let another request be confirmed early.
     pub(super) fn respond(&mut self, cx: &mut Context<'_>, key: &Key, result: Body<'_>) {
         let Some(running) = self.end_running(key) else { return };
         let Running { handler, received, deadline, need, confirmation, .. } = running;
@@ -216,7 +220,7 @@ impl Server {
         }
         self.store(cx, key, result, deadline);
         if cx.is_leaving() {
-            // A member of 0.3.0 may ask for a lost result only after this node has left.
+            // The result goes by stream: a member of 0.3.0 may ask again only after the leave.
             self.send_result(cx, key, Need::Reliable);
             return self.delivery.add(cx, &key.0);
         }
@@ -254,7 +258,8 @@ impl Server {
         self.delivery.is_done()
     }
 
-    /// Sends the results for which a member still waits, before this node leaves.
+    /// Sends the results that a member still awaits, if this node leaves. The member is asked again
+    /// only if one of them is the result of a call, and not a rejection as busy.
     pub(super) fn handle_awaited(
         &mut self,
         cx: &mut Context<'_>,
@@ -326,13 +331,14 @@ impl Server {
         }
     }
 
-    /// Drops results that were sent, until one of `len` bytes fits.
+    /// Drops results, those that expire first, until one of `len` bytes fits. Results that wait for
+    /// a stream stay, so there may still be no room.
     fn make_room(&mut self, len: usize) {
         while self.results.len() >= MAX_RESULTS || self.result_bytes + len > MAX_RESULT_BYTES {
-            let is_sent = |(_, key): &&_| {
+            let may_drop = |(_, key): &&_| {
                 self.results.get(key).is_none_or(|it: &Stored| !it.parcel.is_waiting())
             };
-            let Some(entry) = self.result_ends.iter().find(is_sent).cloned() else { return };
+            let Some(entry) = self.result_ends.iter().find(may_drop).cloned() else { return };
             self.drop_result(&entry);
         }
     }
@@ -344,6 +350,7 @@ impl Server {
         debug_assert_eq!(self.results.is_empty(), self.result_bytes == 0);
     }
 
+    /// Sends a result, if it is stored. One that finds no stream is queued for `send_waiting`.
     fn send_result(&mut self, cx: &mut Context<'_>, key: &Key, need: Need) {
         let Some(result) = self.results.get_mut(key) else { return };
         let was_waiting = result.parcel.is_waiting();
@@ -354,7 +361,7 @@ impl Server {
         }
     }
 
-    /// Sends the results that wait for a stream, as far as streams are free.
+    /// Sends the results that wait for a stream. If none is free, the next timeout tries again.
     fn send_waiting(&mut self, cx: &mut Context<'_>) {
         self.waiting.retain(|member, ids| {
             while let Some(&id) = ids.front() {
@@ -378,7 +385,8 @@ impl Server {
         self.seen.remove(&MemberId::from(member));
     }
 
-    /// Drops the requests and results that have expired. Returns the time of the next one.
+    /// Drops expired requests and results, sends waiting results, and drops those that have
+    /// arrived. During a leave, it asks members which results they await. Returns the next timeout.
     pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
         let now = cx.now();
         while let Some((_, key)) = self.running_ends.first().filter(|(end, _)| *end <= now).cloned()

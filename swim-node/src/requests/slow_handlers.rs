@@ -33,15 +33,23 @@ pub(super) struct Estimate {
 }
 
 impl Estimate {
-    /// Returns true if a member with `own` running requests is to send a further one.
-    pub(super) fn has_room(self, own: usize, request_bytes: usize, is_by_datagram: bool) -> bool {
-        let answer_bytes = own * self.answer_len;
+    /// Returns true if a member with `running` requests is to send a further one. `request_bytes`
+    /// are the bytes of the running requests of all members.
+    pub(super) fn has_room(
+        self,
+        running: usize,
+        request_bytes: usize,
+        is_by_datagram: bool,
+    ) -> bool {
+        let answer_bytes = running * self.answer_len;
         let fits_memory = request_bytes + answer_bytes <= MAX_BYTES;
         let fits_path = !is_by_datagram || answer_bytes <= MAX_DATAGRAM_BYTES;
-        own > MIN_EARLY && fits_memory && fits_path
+        let is_worth_a_datagram = running > MIN_EARLY;
+        is_worth_a_datagram && fits_memory && fits_path
     }
 
-    /// Returns the bytes up to which the answers to early requests stay within those limits.
+    /// Returns the longest answer to an early request that may go by datagram at once: an equal
+    /// share of [`MAX_DATAGRAM_BYTES`], or a quarter more than the expected datagram.
     pub(super) fn datagram_allowance(self, is_by_datagram: bool) -> usize {
         let expected = if is_by_datagram { self.answer_len + self.answer_len / 4 } else { 0 };
         expected.max(MAX_DATAGRAM_BYTES / MAX_EARLY)
@@ -60,7 +68,8 @@ impl SlowHandlers {
         (estimate.time >= SLOW && has_time).then_some(estimate)
     }
 
-    /// Notes a call that has ended, or has timed out.
+    /// Updates a handler's estimate after a call that has ended or timed out. In a full table, a
+    /// new handler replaces an arbitrary one.
     pub(super) fn record(&mut self, handler: u32, time: Duration, answer_len: usize) {
         if self.0.len() == MAX_HANDLERS && !self.0.contains_key(&handler) {
             self.0.pop_first();

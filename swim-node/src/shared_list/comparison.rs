@@ -38,7 +38,7 @@ impl Comparison {
         if from.item > 0 || to.item > 0 {
             return false;
         }
-        // This reads no shared group, because that would miss the processor's cache.
+        // Only the pointers are compared: reading a shared group would miss the processor's cache.
         if from.chunk == to.chunk && is_same(old.groups.get(from.group), new.groups.get(to.group)) {
             self.old = Position::start_of(from.group + 1);
             self.new = Position::start_of(to.group + 1);

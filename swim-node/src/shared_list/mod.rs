@@ -128,7 +128,8 @@ impl<T: Clone> SharedList<T> {
             let items = self.chunk(at)?;
             let from = at.item;
             at = self.after_chunk(at);
-            Some(if at > end { &items[from..end.item] } else { &items[from..] })
+            let ends_in_chunk = at > end;
+            Some(if ends_in_chunk { &items[from..end.item] } else { &items[from..] })
         };
         std::iter::from_fn(next_items).flatten()
     }

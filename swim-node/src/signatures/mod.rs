@@ -70,7 +70,7 @@ impl Signatures {
                 self.leaves.insert(member, incarnation, signature);
                 return;
             }
-            // Each is needed once.
+            // A relayed ack is needed only once, so its signature is not kept.
             Signed::RelayedAck { .. } => return,
         };
         self.bytes += signature.len();
@@ -78,7 +78,7 @@ impl Signatures {
             Some(replaced) => self.bytes -= replaced.len(),
             None => order.push_back(subject),
         }
-        // Too many bytes shorten only a queue that is longer than `MAX_ANSWERS`: that of events.
+        // Too many bytes drop only events: only their queue can be longer than `MAX_ANSWERS`.
         while (order.len() > max || (self.bytes > MAX_ALL_BYTES && order.len() > MAX_ANSWERS))
             && let Some(oldest) = order.pop_front()
         {
@@ -153,7 +153,7 @@ impl Signatures {
         self.verify(origin, &statement::of_extension(&self.cluster, id, origin, content), signature)
     }
 
-    /// Returns the signatures that must go along with `message`.
+    /// Returns the signatures under the events and answers in `message`, which must go with it.
     #[inline]
     pub(crate) fn needed_for(&self, message: MessageRef<'_>) -> Option<GossipMessage> {
         if self.by_subject.is_empty() { None } else { self.collect(message) }
@@ -178,9 +178,9 @@ impl Signatures {
         !self.leaves.is_empty()
     }
 
-    /// Returns a message for each signed leave in `message`. Send them before it. They need not
-    /// share its packet, because the receiver keeps them. A full view has too many leaves, and its
-    /// receiver seldom needs them.
+    /// Returns a message for each signed leave in `message`, at most [`MAX_LEAVES_SENT`]. Send them
+    /// before it, in any packet: the receiver keeps them. A full view gets none, because it has too
+    /// many leaves, and its receiver seldom needs them.
     pub(crate) fn leave_messages(&mut self, message: MessageRef<'_>) -> Vec<GossipMessage> {
         if self.leaves.is_empty() || matches!(message, MessageRef::Sync { .. }) {
             return Vec::new();
