@@ -117,6 +117,7 @@ pub(super) fn failed_probe(
         pings,
         asked,
         relays: relays.into_iter().map(relay).collect(),
+        // Only a stream that has ended since the probe's ping by stream can belong to it.
         stream: stream.filter(|stream| by_stream && stream.ago <= asked),
         by_stream,
         silence,

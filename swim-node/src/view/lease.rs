@@ -40,7 +40,8 @@ impl Lease {
 
     pub(super) fn is_valid(&self) -> bool {
         let now = self.now();
-        // Read before `starts`, because the node sets that first when it wakes up.
+        // The clock is read before `starts`. A node that wakes up writes them in the other order,
+        // so a time after its pause never comes with the `starts` from before.
         let last_input = self.shared.clock.now();
         let starts = *self.shared.starts.lock().unwrap_or_else(PoisonError::into_inner);
         let has_started = starts.is_some_and(|starts| starts <= now.max(last_input));

@@ -35,7 +35,8 @@ impl MemberLog {
         }
     }
 
-    /// Returns whether one more line may be logged. Logs before it how many were dropped.
+    /// Takes the token for one line, and logs how many lines were dropped before it. If there is no
+    /// token, counts the line as dropped and returns false.
     fn take_line(&mut self, counters: &mut Counters, now: Instant) -> bool {
         if !self.bucket.take(Rate::new(RATE, BURST), now) {
             self.dropped += 1;

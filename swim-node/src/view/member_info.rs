@@ -65,9 +65,10 @@ impl MemberInfo {
         self.metadata.get(key).is_some_and(|it| it == value)
     }
 
-    /// Returns true if the member has restarted since it had this incarnation. Many changes of one
-    /// process can raise the incarnation as much as a restart does.
+    /// Returns true if the member has restarted since it had this incarnation.
     pub fn has_restarted_since(&self, incarnation: Incarnation) -> bool {
+        // This compares with the first incarnation of the present process, not with its latest.
+        // Many changes of one process can raise the incarnation as much as a restart does.
         has_restarted(incarnation, self.first_incarnation)
     }
 

@@ -1,4 +1,7 @@
 //! One member of a snapshot, as it is stored. Its [`MemberInfo`] is made on demand.
+//!
+//! A member's *term* is a key of its metadata. The member changes it to step back from the lead,
+//! and appends a *mark* to it while it is in standby and after a brief standby.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -59,7 +62,7 @@ impl fmt::Debug for KeptInfo {
     }
 }
 
-/// Returns false for the term of a member and for the list of its extensions.
+/// Returns false for the keys that users do not see: the term and the list of extensions.
 fn is_shown(key: &str) -> bool {
     key != Member::EXTENSIONS && key != Member::TERM
 }
@@ -203,7 +206,7 @@ impl MemberView {
         }
         if self.metadata != member.metadata {
             let mark = member.standby_mark();
-            // This node may have missed a brief standby. A new mark of its end then shows it.
+            // A new `Ended` mark counts too, because this node may have missed a brief standby.
             let has_ended = self.is_standby() || matches!(mark, StandbyMark::Ended(_));
             if mark != self.standby_mark && has_ended {
                 self.presence.record_end_of_standby();
@@ -256,13 +259,13 @@ impl MemberView {
     /// Returns when the member last joined, restarted or refuted, if this node has seen that.
     pub(crate) fn last_return(&self) -> Option<Instant> {
         let seen = self.presence.observed()?;
-        let joined = if self.state.is_live() {
+        let became_live = if self.state.is_live() {
             seen.live_since
         } else {
             let [start, _end] = *seen.former().last()?;
             start
         };
-        self.recovered().max(Some(joined))
+        self.recovered().max(Some(became_live))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The evidence is that of this node's own probes, and the deaths of members. Only members with
 //! recent trouble have a record. The degraded mark is no evidence, because blocked UDP and a single
-//! outage set it too.
+//! outage set it too. The *path* to a member has a score, which lost pings raise and answers lower.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -68,6 +68,7 @@ impl Path {
         Self { score: 0, is_bad, has_partial_loss, clean_probes: 0, unanswered: None, expires: now }
     }
 
+    /// Scores an answer, and decides whether the pings of an earlier unanswered probe were lost.
     fn record_answer(&mut self, answer: ProbeAnswer, now: Instant) {
         let unanswered = self.unanswered.take();
         let was_relayed = matches!(unanswered, Some(Unanswered::Relayed(_)));
@@ -75,6 +76,7 @@ impl Path {
             // A late answer shows that the pings of the unanswered probe were not lost.
             ProbeAnswer::Late if was_relayed => self.record_clean_probe(),
             ProbeAnswer::Late => {}
+            // `review` counts a relayed answer as a loss later, by the time of the first one.
             ProbeAnswer::Relayed if was_relayed => self.unanswered = unanswered,
             ProbeAnswer::Relayed => self.unanswered = Some(Unanswered::Relayed(now)),
             // No late answer has come before this one, so the earlier pings were lost.
@@ -92,10 +94,12 @@ impl Path {
         }
     }
 
+    /// Notes a failed probe. A first outage raises no score yet, because it may be a pause.
     fn record_failed_probe(&mut self, now: Instant) {
-        // The member has refuted after the last failed probe, and has answered no probe since. This
-        // second outage counts as a loss.
-        if self.unanswered.take_if(|it| *it == Unanswered::Refuted).is_some() {
+        // A second outage does count: the member has refuted after the last failed probe, and has
+        // answered no probe since.
+        if self.unanswered == Some(Unanswered::Refuted) {
+            self.unanswered = None;
             self.record_partial_loss(WORST_PROBE, now);
         }
         self.unanswered.get_or_insert(Unanswered::Failed);
@@ -120,8 +124,8 @@ impl Path {
         self.expires = now + PATH_MEMORY;
     }
 
-    /// Counts a relayed answer that no direct one has followed within `wait`. Returns whether the
-    /// record is still needed.
+    /// Counts a relayed answer as a loss, if no direct one has followed within `wait`. Returns
+    /// whether the record is still needed.
     fn review(&mut self, wait: Duration, now: Instant) -> bool {
         if matches!(self.unanswered, Some(Unanswered::Relayed(at)) if now - at >= wait) {
             self.unanswered = None;
@@ -131,7 +135,7 @@ impl Path {
         self.unanswered.is_some() || (has_losses && now < self.expires)
     }
 
-    /// Returns true if the path may be turning bad: a loss was the last result, or several count.
+    /// Returns true if no clean probe has followed the last loss, or the score exceeds one loss.
     fn looks_bad(&self) -> bool {
         self.clean_probes == 0 || self.score > LOST_PING
     }
@@ -154,7 +158,8 @@ struct Deaths {
 }
 
 impl Deaths {
-    /// A dead member is flapping already, so that no snapshot shows its return without that.
+    /// Returns true from a member's second death until its quiet time after the return has passed.
+    /// A dead member counts already, so that no snapshot shows its return without the impairment.
     fn is_flapping(&self, now: Instant) -> bool {
         let Some(doublings) = self.count.checked_sub(2) else { return false };
         let quiet_time = MAX_QUIET_TIME.min(FIRST_QUIET_TIME * (1 << doublings.min(8)));
@@ -205,6 +210,7 @@ impl Outliers {
         self.last_message = time;
     }
 
+    /// Scores the answer to a probe. Losses just after an outage of this node are ignored.
     #[inline]
     pub(crate) fn record_answer(&mut self, member: &str, answer: ProbeAnswer, now: Instant) {
         let shows_loss =
@@ -214,7 +220,7 @@ impl Outliers {
         }
         if let Some(path) = self.paths.get_mut(member) {
             let was_relayed = matches!(path.unanswered, Some(Unanswered::Relayed(_)));
-            // A ping that has waited for a handshake is answered late after a real loss too.
+            // A late ack is ignored if pings wait for handshakes: it then follows real losses too.
             let is_ambiguous = answer == ProbeAnswer::Late && self.pings_can_wait && !was_relayed;
             if !is_ambiguous {
                 path.record_answer(answer, now);
@@ -224,14 +230,15 @@ impl Outliers {
         }
     }
 
-    /// Notes a probe that has failed while this node received other messages.
+    /// Notes a failed probe, unless an outage of this node has just ended. Call it only if this
+    /// node received other messages during the probe.
     pub(super) fn record_failed_probe(&mut self, member: &str, now: Instant) {
         if now >= self.recovery_end {
             self.path(member, now).record_failed_probe(now);
         }
     }
 
-    /// Notes that the host of a suspect has neither accepted nor refused a connection.
+    /// Notes that a suspect's host has ignored a connection. That counts only after a failed probe.
     pub(super) fn record_silent_host(&mut self, member: &str) {
         if let Some(path) = self.paths.get_mut(member)
             && path.unanswered == Some(Unanswered::Failed)
@@ -244,10 +251,10 @@ impl Outliers {
         self.paths.entry(member.to_owned()).or_insert_with(|| Path::new(now))
     }
 
-    /// Follows an event of another member. Deaths do not count while this node `is_isolated`.
+    /// Updates another member's path and deaths. Deaths do not count while this node `is_isolated`.
     pub(super) fn handle_event(&mut self, event: &MemberEvent, is_isolated: bool, now: Instant) {
         let name = event.member.as_str();
-        // The pings that a restart has swallowed say nothing about the path.
+        // The losses are dropped: pings to a former process or address say nothing about the path.
         if matches!(event.kind, EventKind::Left | EventKind::Forgotten)
             || event.reason == Reason::Restarted
             || event.old_address.is_some()
@@ -293,8 +300,8 @@ impl Outliers {
         (has_records || members.has_impairments()) && now >= self.next_review
     }
 
-    /// Drops old evidence, and returns the impaired members. There are none if most members look
-    /// bad, because this node is then the likely cause. O(k log k) for k records.
+    /// Drops old evidence, and returns the impaired members. O(k log k) for k records. There are
+    /// none if this node is isolated or most members look bad: this node is then the likely cause.
     pub(super) fn review(
         &mut self,
         members: &Members,
@@ -315,8 +322,9 @@ impl Outliers {
             let not_flapping = bad.map(|(name, _)| name).filter(|name| !is_flapping(name));
             not_flapping.chain(flapping()).filter(|name| is_live(name)).count()
         };
-        let half = members.live_count().saturating_sub(1) / 2;
-        let most_look_bad = paths.len() + deaths.len() > half && count_looking_bad() > half;
+        let half_of_others = members.live_count().saturating_sub(1) / 2;
+        let has_many_records = paths.len() + deaths.len() > half_of_others;
+        let most_look_bad = has_many_records && count_looking_bad() > half_of_others;
         if members.is_isolated() || most_look_bad {
             return BTreeMap::new();
         }

@@ -4,7 +4,8 @@
 //! therefore announces that it steps back, and all members count it as live only from then on.
 //!
 //! Members that were cut off report everybody dead when they return, and the others do not accept
-//! that. An outage of this node is no death either, until somebody says so.
+//! that. An outage of this node is no death either, until somebody says so. A node is *absent* from
+//! the end of a long time without acks until the next ack.
 
 use std::time::{Duration, Instant};
 
@@ -80,8 +81,9 @@ impl OwnDeath {
         self.lease.clone()
     }
 
-    /// Notes that this node has received nothing until now. It does not lead until
-    /// a report of its death would have arrived.
+    /// Notes that this node has received nothing for `lasted`, until now. If the outage was long
+    /// enough for a verdict, [`complete_return`](Self::complete_return) then suspends the lead. If
+    /// the others may even have reaped this node, it steps back.
     pub(super) fn record_outage(&mut self, lasted: Duration, now: Instant) {
         let with_sleep = lasted.saturating_add(std::mem::take(&mut self.slept));
         if with_sleep <= self.max_gap {
@@ -94,8 +96,9 @@ impl OwnDeath {
         self.must_step_back |= lasted >= self.reaped_after;
     }
 
-    /// Completes the return from an outage. A refused connection ends the silence too, although all
-    /// members may have been replaced. So an absent node has returned only with a member's ack.
+    /// Suspends the lead after an outage, until a report of this node's death would have arrived.
+    /// That time starts only when the node is no longer absent: a refused connection ends the
+    /// silence too, although all members may have been replaced.
     ///
     /// A last survivor gets no ack. It may lead while it is isolated, because it then counts only
     /// itself for the quorum.
@@ -105,6 +108,7 @@ impl OwnDeath {
             return;
         }
         self.awaits_ack = env.protocol.is_absent();
+        // The time in which a new member causes a step back starts with the ack too.
         self.returned = self.returned.map(|_| env.now);
         let leads_from = if self.awaits_ack {
             isolation.isolation(env.now).map(|_| env.now)
@@ -119,16 +123,18 @@ impl OwnDeath {
         self.record_standstill(self.slept, now);
     }
 
-    /// Notes that a member is new, or validates this node's address as that of a new one. After an
-    /// outage, that member has never known this node or has forgotten it, and so reports no death.
+    /// Steps back if this node has just returned from an outage. Call it when a member is new, or
+    /// validates this node's address as that of a new member. Such a member does not know this node
+    /// from before the outage, and so cannot report its death.
     pub(crate) fn handle_unknowing_member(&mut self, now: Instant) {
         if let Some(returned) = self.returned.take() {
             self.must_step_back |= now < returned + self.interval * REJOIN_INTERVALS;
         }
     }
 
-    /// Notes that this node has not run until now. Its network may return later, so it does not
-    /// lead until a message ends the outage, or until it would know that it is isolated.
+    /// Notes that this node has not run for `lasted`, and suspends its lead if that is enough for a
+    /// verdict. The network may return later than the process. So the suspension lasts until a
+    /// message ends the outage, or until the node would know that it is isolated.
     pub(super) fn record_standstill(&mut self, lasted: Duration, now: Instant) {
         if lasted > self.max_gap {
             self.recovered = Some(now);
@@ -145,7 +151,8 @@ impl OwnDeath {
 
     /// Handles an event of another member. If this node declared a member dead while it was in a
     /// minority, and that member refutes, this node was the one that was cut off. It then steps
-    /// back, because it has lost its quorum or its leader, and the others have not.
+    /// back, because it has lost its quorum or its leader, and the others have not. A member that
+    /// joins can cause a step back too.
     pub(super) fn handle_event(&mut self, event: &MemberEvent, now: Instant) {
         if event.kind == EventKind::Died && event.reason != Reason::Crashed {
             self.has_minority_verdict = self.minority.is_some();
@@ -156,8 +163,8 @@ impl OwnDeath {
         }
     }
 
-    /// Returns true if this node is to step back now. Many members report the same outage, and each
-    /// announcement costs a message to all. So the reports of one probe interval count once.
+    /// Clears a pending step back, and returns true unless the last one was within a probe
+    /// interval. Many members report the same outage, and each announcement costs a message to all.
     #[inline]
     pub(super) fn take_step_back(&mut self, now: Instant) -> bool {
         let is_repeated = |at: Instant| now < at + self.interval;
@@ -178,20 +185,21 @@ impl OwnDeath {
         }
         self.earlier_dead = self.earlier_dead.min(dead);
         let known = members.live_count() + dead - self.earlier_dead;
-        let is_minority = 2 * members.count(MemberState::Alive) <= known;
+        let is_minority = members.count(MemberState::Alive) <= known / 2;
         let is_trouble_over = !is_minority && members.count(MemberState::Suspect) == 0;
         if is_trouble_over {
             self.earlier_dead = dead;
         }
         if self.is_lasting_minority(now) {
+            // Each call moves this time, so it ends up as the end of the minority.
             self.recovered = Some(now);
         }
         let minority_since = self.minority.unwrap_or(now);
         self.minority = is_minority.then_some(minority_since);
     }
 
-    /// Returns true if a report of this node's death shows the view of the majority. `sender` is
-    /// `None` if the packet does not show it.
+    /// Returns true if a report of this node's death is likely the view of the majority: this node
+    /// was cut off lately, or the sender was not. `sender` is `None` if it is unknown.
     pub(super) fn is_credible(&self, sender: Option<&MemberView>, now: Instant) -> bool {
         let stayed_in_contact = |it: &MemberView| {
             it.state == MemberState::Alive && !self.is_recent(it.recovered(), now)

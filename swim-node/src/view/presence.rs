@@ -70,7 +70,8 @@ impl Presence {
         self.observed().map(|it| it.live_since)
     }
 
-    /// Notes a change of the record, in which its state changes from `old` to `new`.
+    /// Notes a change of the record from the state `old` to `new`. A death, a leave or a restart
+    /// ends a time of being live, and a return or a restart begins one.
     pub(super) fn record_change(
         &mut self,
         now: Instant,
@@ -87,7 +88,7 @@ impl Presence {
         }
         if old.is_live() {
             let former = &mut this.interruptions.get_or_insert_default().former;
-            // A time of being live ends. The oldest one makes room for it.
+            // The oldest time makes room, if the list is full.
             former.drain(..former.len().saturating_sub(MAX_FORMER - 1));
             former.push([this.live_since, now]);
         }

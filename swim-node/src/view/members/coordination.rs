@@ -60,6 +60,8 @@ impl Members {
     /// - The node has just returned from an outage of that length. It leads again after two probe
     ///   intervals, unless the others have declared it dead.
     ///
+    /// A node that takes over from a dead member also waits while it may be cut off itself.
+    ///
     /// During a partition, only the side with a quorum keeps a leader. But this is no lock: two
     /// members can return true until the smaller side has detected the partition, and for a moment
     /// when the lead passes on. All members must use the same `stable_for` and `expected`. See
@@ -81,8 +83,8 @@ impl Members {
         !self.awaits_verdicts(stable_for) && !self.doubts_own_verdict(stable_for)
     }
 
-    /// Returns true if a member before this node has just died, and is not the only recent death.
-    /// Further deaths may then follow within [`VERDICTS_TIME`], and end the quorum.
+    /// Returns true if a member with a lower name has died within [`VERDICTS_TIME`], and several
+    /// members within `stable_for`. Further deaths may then follow, and end the quorum.
     fn awaits_verdicts(&self, stable_for: Duration) -> bool {
         let has_died = |it: &&MemberView| it.state == MemberState::Dead && it.age() < stable_for;
         self.is_successor(VERDICTS_TIME) && self.views().iter().filter(has_died).count() > 1
@@ -155,10 +157,10 @@ impl Members {
         self.side_with(self.live_count())
     }
 
-    /// Returns this side with this number of live members.
+    /// Returns this side with `live` members. An isolated or stopped node counts at most itself.
     fn side_with(&self, live: usize) -> Side {
         let known = self.live_count() + self.count(MemberState::Dead) + self.failed_count();
-        // An isolated node cannot know whether the others are dead, and keeps them as suspects.
+        // An isolated node may keep the others as suspects, so `live` would be too high.
         let own = usize::from(self.filtered_local.is_none());
         Side {
             live: if self.is_isolated || self.has_stopped { live.min(own) } else { live },

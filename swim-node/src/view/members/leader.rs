@@ -25,11 +25,13 @@ pub(in crate::view) struct OwnIsolation {
 /// wait grows with the head start of the candidate that has been out of standby for `longest`. That
 /// candidate never waits, so some member always leads.
 fn wait_after_standby(back_for: Duration, longest: Duration) -> Duration {
-    longest.saturating_sub(back_for + TIE).saturating_mul(WAIT_PER_GAP)
+    let head_start = longest.saturating_sub(back_for);
+    head_start.saturating_sub(TIE).saturating_mul(WAIT_PER_GAP)
 }
 
 impl Members {
-    /// Returns the first candidate by name that need not wait after a recent standby.
+    /// Returns the first of the `candidates` by name that need not wait after a recent standby.
+    /// After a long isolation, only this node can be the result.
     pub(super) fn find_leader(&self, stable_for: Duration) -> Option<&MemberView> {
         let local = self.views().local();
         // This node cannot have seen any member live for longer than it is live itself.
@@ -37,6 +39,7 @@ impl Members {
             return None;
         }
         if self.is_last_survivor(stable_for) {
+            // This node is looked up by name, because a filter may have removed it.
             return self.views().get(local.name()).filter(|it| !it.is_standby());
         }
         let mut longest = None;
@@ -68,8 +71,8 @@ impl Members {
         lasted >= isolation.tolerated_pause.saturating_add(stable_for)
     }
 
-    /// Returns true during a short isolation in which this node has declared an earlier member dead.
-    /// The fault may be its own, and that member may still lead.
+    /// Returns true during a short isolation in which this node has declared a member with a lower
+    /// name dead. The fault may be this node's own, and that member may still lead.
     pub(super) fn doubts_own_verdict(&self, stable_for: Duration) -> bool {
         let Some(OwnIsolation { noticed, .. }) = self.own_isolation else { return false };
         let mut earlier = self.views().iter().take_while(|it| it.name < self.local);

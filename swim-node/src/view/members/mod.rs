@@ -216,7 +216,7 @@ impl Members {
         self.views().live().map(MemberView::info)
     }
 
-    /// Returns the first member from a random index on. So one after a free index is more likely.
+    /// Returns the first member from a random index on, or else this node. That is not uniform.
     pub(crate) fn sample(&self, random: u64) -> &MemberView {
         let end = self.records.next_index().0;
         let first = (random % u64::from(end.max(1))) as u32;
@@ -316,7 +316,7 @@ impl Members {
         self.lease = Some(lease);
     }
 
-    /// Lets the clones of this snapshot expire, because it has changed.
+    /// Lets earlier clones of this snapshot lose their claim to the lead. Call it after a change.
     pub(super) fn renew(&mut self, now: Instant) {
         if let Some(lease) = &mut self.lease {
             lease.renew(now);
@@ -347,8 +347,8 @@ impl Members {
         debug_assert_eq!(self.counts.iter().sum::<usize>(), self.len());
     }
 
-    /// Changes anything of a member but its name. Returns `None` if the index has no member of this
-    /// name.
+    /// Changes anything of a member but its name, and updates the counts. Returns `None` if the
+    /// index has no member of this name.
     pub(super) fn change<R>(
         &mut self,
         at: MemberIdx,

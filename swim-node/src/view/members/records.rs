@@ -24,7 +24,7 @@ pub(super) struct Records {
     by_hash: SharedList<(u32, MemberIdx)>,
 }
 
-/// Colliding names only make a search as slow as without hashes, so the key can be fixed.
+/// Hashes with a fixed key. Names that collide only make a search as slow as without hashes.
 fn hash(name: &str) -> u32 {
     FixedState::default().hash_one(name) as u32
 }

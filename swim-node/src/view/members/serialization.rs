@@ -25,6 +25,7 @@ impl Serialize for Members {
 impl<'de> Deserialize<'de> for Members {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let data = Data::<MemberInfo>::deserialize(deserializer)?;
+        // A filtered snapshot may lack this node. It is then filtered out here too.
         let has_local = data.members.iter().any(|member| member.name == data.local.name);
         let mut members = Self::single_node(data.local.into()).filter(|_| has_local);
         data.members.into_iter().for_each(|member| members.put(member.into()));
