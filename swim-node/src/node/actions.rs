@@ -19,16 +19,16 @@ use crate::queries;
 /// A longer list of actions frees its memory, as after the view of a large cluster.
 const KEPT_ACTIONS: usize = 64;
 
-/// Copies an action that is executed after the call of the protocol.
+/// Copies an action, to execute it after the call of the protocol.
 fn push_action(actions: &mut Vec<GossipAction>, action: ActionRef<'_>) {
-    // `Event` has the same change with more details.
+    // This kind is dropped, because `Event` has the same change with more details.
     if !matches!(action, ActionRef::MembershipChange { .. }) {
         actions.push(action.into_action());
     }
 }
 
-/// Returns true if a message can be sent during the call of the protocol, without a copy. The
-/// actions keep their order.
+/// Returns true if a message can be sent during the call of the protocol, without a copy: it would
+/// overtake no `earlier` action, and its kind needs no further step in `NodeCore::send`.
 fn can_send_at_once(earlier: &[GossipAction], message: MessageRef<'_>) -> bool {
     earlier.is_empty() && rule(message).follow_up == FollowUp::Nothing
 }
@@ -55,12 +55,13 @@ impl NodeCore {
         self.execute_collected(&mut Origin::Validated);
     }
 
-    /// Passes a message that has passed all checks to the protocol.
+    /// Passes a message that has passed all checks to the protocol, and executes the resulting
+    /// actions. The view and the guard also note what the message shows.
     pub(super) fn pass_to_protocol(&mut self, packet: &mut Packet, message: MessageRef<'_>) {
         let Packet { from, origin, is_from_live_member, .. } = packet;
         // The node keeps its own notes of deaths and leaves, unless their sender is unvalidated.
         if !matches!(origin, Origin::Unvalidated { .. }) && has_gone_member(message) {
-            self.resolve_left_members(message);
+            self.record_unlisted_leaves(message);
             if self.view.note_own_death(&self.env, *from, message) {
                 self.joiner.reachability.port.record_own_death();
             }
@@ -69,12 +70,12 @@ impl NodeCore {
         // An earlier message of the datagram may have had the sender's leave. The protocol lists
         // such changes until they are published, which is after the last message.
         let is_still_live = *is_from_live_member && !env.protocol.has_changes();
-        // An answer to a live member needs no check, so it skips the queue of actions.
-        let is_live =
+        // An answer skips the queue of actions, unless it may have to wait for a former member.
+        let needs_no_delay =
             is_still_live || (origin.is_validated() && !joiner.is_former_address(env, from));
         env.protocol.handle_message_ref(*from, message, &mut |action| match action {
             ActionRef::Send { to, message, by_stream: false, .. }
-                if to == *from && is_live && can_send_at_once(actions, message) =>
+                if to == *from && needs_no_delay && can_send_at_once(actions, message) =>
             {
                 outbox.reply(to, message, origin);
             }
@@ -98,7 +99,7 @@ impl NodeCore {
     }
 
     /// Notes the leaves in `message` of members that the protocol does not know, and so ignores.
-    fn resolve_left_members(&mut self, message: MessageRef<'_>) {
+    fn record_unlisted_leaves(&mut self, message: MessageRef<'_>) {
         for update in updates(message).filter(|it| it.state == MemberState::Left) {
             self.env.unlisted.record_leave(update.id, update.incarnation, is_forced_leave(&update));
         }
@@ -132,6 +133,7 @@ impl NodeCore {
         }
     }
 
+    /// Executes one action. `origin` is the cause of the action, and decides how answers are sent.
     fn execute(&mut self, action: GossipAction, origin: &mut Origin) {
         let by_stream = matches!(action, GossipAction::SendByStream { .. });
         let Self { env, guard, view, .. } = self;
@@ -208,7 +210,7 @@ impl NodeCore {
         self.view.handle_event(&mut self.env, event);
     }
 
-    /// Sends a message of the protocol, and what goes with its kind.
+    /// Sends a message of the protocol, and takes the further step that its kind needs.
     pub(super) fn send(
         &mut self,
         to: SocketAddr,

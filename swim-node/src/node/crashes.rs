@@ -20,7 +20,8 @@ use crate::watcher::StreamEnd;
 
 impl NodeCore {
     /// Handles an open stream [to a port for watches](crate::OutboundStream::is_to_watch_port), at
-    /// which the peer has proved `names`. Returns true if the stream is to stay open.
+    /// which the peer has proved `names`. If they are the names of the member there, the stream
+    /// counts as accepted, and a watch as granted. Returns true if the stream is to stay open.
     pub fn handle_watch_port(&mut self, now: Instant, id: StreamId, names: &[String]) -> bool {
         self.input(now, |node| {
             let Some(&mut stream) = node.outbox.streams.get_mut(id) else { return false };
@@ -47,6 +48,7 @@ impl NodeCore {
         self.outbox.streams.has_watch_port && stream.purpose.is_about_crashes()
     }
 
+    /// Returns true if this node looks for crashes, and the stream goes to a port that shows them.
     fn is_evidence(&self, stream: &OpenStream) -> bool {
         self.watcher.is_some()
             && (!self.outbox.streams.has_watch_port || stream.purpose.is_about_crashes())
@@ -58,8 +60,8 @@ impl NodeCore {
         }
     }
 
-    /// Reports a stream that was refused, that could not be opened, or that was a watch which the
-    /// member has closed.
+    /// Reports the end of a stream to the protocol, if it is a probe that this process could not
+    /// open, a refusal, or a watch that the member has closed. The watcher learns of the end too.
     pub(super) fn report_end(
         &mut self,
         id: StreamId,
@@ -105,8 +107,8 @@ impl NodeCore {
         }
     }
 
-    /// Reports the acks of an unknown agent at the address of a member that may have crashed. The
-    /// rest of its packet is dropped, because the agent may belong to another cluster.
+    /// Passes only the acks of an unknown agent to the protocol, where they count like a refusal,
+    /// if the member at its address may have crashed. The agent may belong to another cluster.
     #[cold]
     pub(super) fn report_unknown_agent(&mut self, address: SocketAddr, messages: &Messages<'_>) {
         let env = &mut self.env;

@@ -16,8 +16,8 @@ pub(super) enum Gap {
 }
 
 impl NodeCore {
-    /// Detects that the host has slept, by comparing the system clock with the monotonic one. That
-    /// costs too much to do it for each probe.
+    /// Informs the mechanisms if the host has slept, which the system clock shows and the monotonic
+    /// one does not. Reading the system clock costs too much to call this for each probe.
     pub(super) fn check_for_sleep(&mut self) {
         if let Some(lasted) = self.wake_up.detect_sleep(&self.env) {
             self.handle_return(Gap::Sleep, lasted);

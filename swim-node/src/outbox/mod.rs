@@ -2,7 +2,8 @@
 //! share a datagram, and large ones go by stream.
 //!
 //! This file has the ways to send and the queue of finished packets. [`replies`] routes answers,
-//! and [`packing`] decides where a packet ends.
+//! and [`packing`] decides where a packet ends. The *open* packet still collects messages. An
+//! *urgent* datagram is sent even if the transport needs a new connection for it.
 
 mod open_packet;
 pub(crate) mod origin;
@@ -156,6 +157,7 @@ impl Outbox {
     /// Queues a message to a live member. A gossip round sends the same `Gossip` to several
     /// members. `again` is true for the later ones, which reuse the encoded bytes if possible.
     pub(crate) fn send_to_live(&mut self, to: SocketAddr, message: MessageRef<'_>, again: bool) {
+        // The shortcut below starts a packet of its own, and skips the check `is_withheld`.
         if !again || self.open.to == Some(to) || self.withheld_member.is_some() {
             return self.send(to, message);
         }
@@ -165,6 +167,7 @@ impl Outbox {
         self.open.by_stream = self.open.packet.len() > self.budget;
     }
 
+    /// Returns true if a message calls this node live while its port is closed. It is then dropped.
     #[inline]
     fn is_withheld(&self, message: MessageRef<'_>) -> bool {
         let Some(name) = &self.withheld_member else { return false };
@@ -183,7 +186,7 @@ impl Outbox {
         self.transport.authenticated_names(self.bound).is_some()
     }
 
-    /// Sends one message by stream. Consecutive messages to the same address share a stream.
+    /// Queues a message for a stream. Consecutive messages to the same address share a stream.
     pub(crate) fn send_by_stream(&mut self, to: SocketAddr, message: MessageRef<'_>) {
         if self.is_withheld(message) {
             return;
@@ -211,7 +214,7 @@ impl Outbox {
         }
     }
 
-    /// Sends a `Sync` by datagram, with as many of the live `members` as fit.
+    /// Sends a `Sync` by datagram at once, with as many of the live `members` as fit.
     pub(crate) fn send_first_members(&mut self, to: SocketAddr, members: Updates<'_>) {
         if self.open.to != Some(to) || self.open.by_stream {
             self.flush();
@@ -248,7 +251,7 @@ impl Outbox {
         is_allowed
     }
 
-    /// Sends a datagram without messages. A seed that uses another transport then logs this node.
+    /// Sends a datagram without messages, so that a seed with another transport logs its sender.
     pub(crate) fn send_empty(&mut self, to: SocketAddr) {
         self.flush();
         if self.check_destination(&to) {
@@ -290,6 +293,7 @@ impl Outbox {
         self.streams.send_frame(to, packet, tracker);
     }
 
+    /// Ends the open packet, which keeps the order, and returns a new one with this content.
     fn packet_with(
         &mut self,
         message: Option<MessageRef<'_>>,
@@ -311,7 +315,8 @@ impl Outbox {
     }
 
     /// Encrypts the next packet into `out`, datagrams first. Before that, `fill` gets each datagram
-    /// with its receiver and its free bytes, so that extensions can append frames.
+    /// with its receiver and its free bytes, so that extensions can append frames. Packets that
+    /// cannot be encrypted are dropped, and so is gossip for which the transport may not connect.
     pub(crate) fn poll(
         &mut self,
         env: &mut Env,
@@ -329,6 +334,7 @@ impl Outbox {
                 env.counters.datagrams_sent += 1;
                 env.counters.datagram_bytes_sent += packet.len() as u64;
                 std::mem::swap(out, &mut packet);
+                // `packet` is now the caller's old buffer. It is reused, unless it is very large.
                 if self.spare.len() < MAX_SPARE && packet.capacity() <= 4 * self.budget {
                     self.spare.push(packet);
                 }

@@ -31,7 +31,7 @@ pub(crate) enum Origin {
 }
 
 impl Origin {
-    /// Returns true if messages to other addresses are not limited.
+    /// Returns true if the cause is this node, its own stream, or a live member's datagram.
     pub(crate) fn is_validated(&self) -> bool {
         matches!(self, Self::Validated | Self::OtherAddress { .. })
     }

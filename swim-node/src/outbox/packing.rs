@@ -36,7 +36,7 @@ impl Outbox {
     }
 
     /// Appends a message to the open packet. If the message cannot share that packet, the packet is
-    /// sent first.
+    /// sent first. User events that exceed a datagram are split up.
     pub(super) fn queue(&mut self, to: SocketAddr, message: MessageRef<'_>) {
         if let MessageRef::Notices { notices: events } = message
             && !self.fits_datagram(message)
@@ -73,27 +73,28 @@ impl Outbox {
     /// Queues user events in several datagrams, because the receiver rejects them by stream. They
     /// can exceed one datagram if the codec needs more bytes than the protocol has planned.
     ///
-    /// An event that does not fit alone is only announced, so that the receiver fetches it. With
-    /// `announce_all`, each event is announced, in at most [`MAX_EVENT_BYTES`]. Members find the
-    /// dropped events when they compare recent ones.
+    /// An event that does not fit alone is only announced, so that the receiver fetches it. If the
+    /// events together exceed [`MAX_EVENT_BYTES`], all are announced, until the announcements reach
+    /// that limit too. The rest is dropped, like an announcement that fits no datagram. Members
+    /// find the dropped events when they compare recent ones.
     fn queue_one_by_one(
         &mut self,
         to: SocketAddr,
         events: &[Notice<UserNotice>],
-        announce_all: bool,
+        exceeds_limit: bool,
     ) {
         let mut left = MAX_EVENT_BYTES;
         for event in events {
             let mut message = MessageRef::Notices { notices: from_ref(event) };
             let announced;
-            if announce_all || !self.fits_datagram(message) {
+            if exceeds_limit || !self.fits_datagram(message) {
                 announced = Notice { said: Said::Announced(event.body_len()), ..event.clone() };
                 message = MessageRef::Notices { notices: from_ref(&announced) };
             }
             if !self.fits_datagram(message) {
                 continue;
             }
-            if announce_all {
+            if exceeds_limit {
                 let len = self.len(message);
                 let Some(rest) = left.checked_sub(len) else { return };
                 left = rest;
@@ -103,13 +104,14 @@ impl Outbox {
     }
 
     /// Starts the next packet for a message of `len` bytes that does not fit into the open one. An
-    /// `Evidence` takes its `Gossip` along: in separate packets they could arrive out of order, and
-    /// the evidence would be applied to another `Gossip`.
+    /// `Evidence` takes its `Gossip` along, if both fit into a datagram: in separate packets they
+    /// could arrive out of order, and the evidence would be applied to another `Gossip`.
     fn start_next_packet(&mut self, to: SocketAddr, message: MessageRef<'_>, len: usize) {
         let mut gossip = None;
         if let Some(start) = self.open.gossip
             && matches!(message, MessageRef::Evidence { .. })
-            && self.envelope_len + self.open.packet.len() - start + len <= self.budget
+            && let gossip_len = self.open.packet.len() - start
+            && self.envelope_len + gossip_len + len <= self.budget
         {
             gossip = Some(self.open.packet.split_off(start));
             self.open.messages -= 1;
@@ -162,7 +164,8 @@ impl Outbox {
         }
     }
 
-    /// Queues the open packet as a datagram, or hands it to the streams.
+    /// Queues the open packet as a datagram, or hands it to the streams. It is dropped if it has no
+    /// message, or if `to` is outside the allowed networks.
     fn end_packet(&mut self, to: SocketAddr) {
         let packet = std::mem::take(&mut self.open.packet);
         if self.open.messages == 0 || !self.check_destination(&to) {

@@ -65,7 +65,7 @@ impl Pings {
         target == Target::Alive || self.open.len() < MAX_WITH_SUSPECTS
     }
 
-    /// Returns the time for the first byte of an answer, if the stream must be free again soon.
+    /// Returns a short answer timeout if streams are scarce and each ping of `target` takes one.
     pub(super) fn short_timeout(&self, target: Target) -> Option<Duration> {
         let is_short = target == Target::SuspectWithoutDatagrams && self.open.len() >= SCARCE;
         is_short.then_some(TWO_ATTEMPTS)

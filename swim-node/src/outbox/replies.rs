@@ -10,7 +10,8 @@ use crate::guard::amplification::{AnswerBudget, AnswerRoute, without_metadata, w
 use crate::guard::rules::{Delivery, rule};
 
 impl Outbox {
-    /// Like [`send`](Self::send), for a message that a received packet has caused.
+    /// Signs and queues a message, unless it is withheld. If `to` has sent the packet that caused
+    /// the message, `origin` decides how the message goes back.
     pub(crate) fn reply(&mut self, to: SocketAddr, message: MessageRef<'_>, origin: &mut Origin) {
         if self.is_withheld(message) {
             return;
@@ -44,9 +45,9 @@ impl Outbox {
         AnswerBudget::new(received, self.budget + self.overhead)
     }
 
-    /// Answers an unvalidated address as far as the amplification limit allows. A message that
-    /// exceeds it is sent without its optional part. Only an address that `had_member`, now dead or
-    /// left, gets gossip or a stream.
+    /// Answers an unvalidated address within the amplification limit. A message that cannot be sent
+    /// whole is tried without its optional part, and else dropped. An address gets gossip or a
+    /// stream only if it `had_member`, which is now dead or has left.
     fn answer_unvalidated(
         &mut self,
         to: SocketAddr,
@@ -54,7 +55,7 @@ impl Outbox {
         budget: &mut AnswerBudget,
         had_member: bool,
     ) {
-        // Another cluster may have sent the datagram to a former member at this node's address.
+        // Gossip is withheld, because the sender may belong to another cluster.
         let is_gossip = matches!(message, MessageRef::Gossip { .. } | MessageRef::Evidence { .. });
         if is_gossip && !had_member {
             self.answers_withheld += 1;
