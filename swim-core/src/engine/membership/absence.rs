@@ -104,6 +104,7 @@ impl Round {
         match self.number {
             // No request was sent yet. The first one also brings the members that joined meanwhile.
             0 => false,
+            // Probes begin in the second round, so the first one does not count as stuck.
             1 => unconfirmed == 0,
             MAX_ROUNDS.. => true,
             _ => {
@@ -132,16 +133,16 @@ impl Absence {
         Self { phase: Phase::Present, deadline: Time(u64::MAX), has_ack: false, last_stale_seq: 0 }
     }
 
-    /// Returns true if a recent period has had no ack, or this node has stood still for as long.
+    /// Returns true if this node is absent or catches up, or if acks have lately been missing.
     pub(super) fn lacks_acks(&self, now: Time, config: &Config) -> bool {
-        // Steady acks keep the deadline within two probe intervals of the longest gap.
+        // Steady acks keep the deadline further ahead than this.
         let usual_time_left = longest_gap(config) - config.probe_interval * 2;
         self.phase != Phase::Present || self.deadline <= now + usual_time_left
     }
 }
 
-/// Returns the longest time without acks that is no absence. Peers must still have the tombstones
-/// of that time.
+/// Returns the longest time without acks that is no absence. It is short enough that peers still
+/// have the tombstones from that time, but at least [`MIN_GAP_INTERVALS`] probe intervals.
 fn longest_gap(config: &Config) -> Duration {
     LONGEST_GAP.min(config.dead_retention / 2).max(config.probe_interval * MIN_GAP_INTERVALS)
 }
@@ -161,8 +162,8 @@ pub(crate) fn question(member: MemberIdx) -> Rumor {
 }
 
 impl<P: Profile> Engine<P> {
-    /// Makes all other members unconfirmed if this node has become absent. Each call of the engine
-    /// begins with this, because any of them can be the first after a standstill.
+    /// Makes this node absent, and all other members unconfirmed, if the deadline has passed. Each
+    /// call of the engine begins with this, because any can be the first after a standstill.
     #[inline]
     pub(crate) fn notice_absence(&mut self, now: Time) {
         if now > self.membership.absence.deadline {
@@ -178,13 +179,13 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Counts a sleep of the host that the caller's clock does not show.
+    /// Brings the deadline nearer by a sleep of the host, which the caller's clock does not show.
     pub(crate) fn record_sleep(&mut self, lasted: Duration) {
         let deadline = &mut self.membership.absence.deadline;
         *deadline = deadline.before(lasted);
     }
 
-    /// A single-node cluster has no record that could be outdated, and gets no acks.
+    /// Resets the absence in a single-node cluster, which gets no acks and has no outdated record.
     fn end_absence_of_single_node(&mut self) {
         if self.cx.table.others() == 0 {
             self.membership.absence = Absence::new();
@@ -192,15 +193,17 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Runs at the start of a period. If the last period had an ack, it postpones the time at which
-    /// this node is absent. While the node catches up, it allows the next round. O(1).
+    /// Postpones the deadline if the last period had an ack, and [updates](Self::note_contact)
+    /// whether this node is in touch. While the node catches up, this also allows the next round,
+    /// and probes the member of the last one. Call it at the start of a period. O(1).
     pub(crate) fn update_absence<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.end_absence_of_single_node();
+        // With named timers or without `deaf_guard`, no deadline is set: the node is never absent.
         if !self.cx.has_listening_clock() {
             return;
         }
         self.note_contact(now);
-        // A node in poor health has long periods.
+        // The credit uses the current probe interval, which is longer in poor health.
         let credit = self.probe_interval() * PERIODS_PER_ACK;
         let absence = &mut self.membership.absence;
         if std::mem::take(&mut absence.has_ack) {
@@ -221,7 +224,7 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Confirms a live `member` if its ack answers a ping from after the last absence began. Such
-    /// an ack also ends that absence, and continues the catching up.
+    /// an ack also counts for the deadline, ends that absence, and continues the catching up.
     #[inline]
     pub(crate) fn confirm_by_ack<O: Output<P>>(
         &mut self,
@@ -232,8 +235,8 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let absence = &mut self.membership.absence;
-        // An ack with `Seq::TryStream` belongs to the check of a crash, and does not count. A relay
-        // sends it for any packet of the member, which may have waited in a socket.
+        // Only the ack of a probe or an inquiry counts. In the check of a crash (`Seq::TryStream`),
+        // a relay sends an ack for any packet of the member, which may have waited in a socket.
         let Seq::Probe(seq) = Seq::read(Seq::inquired(seq).unwrap_or(seq)) else { return };
         let is_fresh = absence.last_stale_seq < seq && seq <= self.detection.probes.last_seq;
         if !is_fresh || !self.cx.table.is_live(member) {
@@ -261,7 +264,8 @@ impl<P: Profile> Engine<P> {
         self.cx.table.unconfirmed = Unconfirmed::These(live.collect());
     }
 
-    /// Probes the sender of a message if this node is absent. Its next period may be seconds away.
+    /// While this node is absent, probes a live `sender` within the period's budget. An ack ends
+    /// the absence, and the next regular probe may be seconds away.
     #[inline]
     pub(crate) fn probe_after_absence<O: Output<P>>(
         &mut self,
@@ -277,8 +281,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Runs the next round of catching up, at most once in a period: asks `member`, which has just
-    /// answered, for its records of the unconfirmed members. Or ends the catching up. O(n).
+    /// If a round is due, runs it or ends the catching up. A round asks `member`, which has just
+    /// answered, for its records of the unconfirmed members. Later rounds also probe some. O(n).
     #[cold]
     fn catch_up<O: Output<P>>(
         &mut self,
@@ -301,7 +305,7 @@ impl<P: Profile> Engine<P> {
         let round = Round { number, member, unconfirmed: unconfirmed.len(), is_due: false };
         self.membership.absence.phase = Phase::CatchingUp(round);
         let is_direct = self.cx.table.lives_at(member, source.address);
-        // After an ack through a relay, only that relay is known to be reachable.
+        // After an ack through a relay, a relay is asked, because `member` may be out of reach.
         let peer = if is_direct { Some(member) } else { self.useful_relay(now) };
         if let Some(peer) = peer {
             self.request_unconfirmed(peer, out);
@@ -344,7 +348,8 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Marks a dead member or an unconfirmed suspect as Left, because a peer has seen it leave at
-    /// this incarnation. The peer has reaped that leave, so nobody needs its gossip.
+    /// `incarnation`. A record with a higher incarnation stays. The change is not gossiped, because
+    /// the peer has reaped that leave already.
     pub(crate) fn accept_missed_leave<O: Output<P>>(
         &mut self,
         now: Time,

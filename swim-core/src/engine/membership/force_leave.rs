@@ -134,21 +134,22 @@ impl<P: Profile> Engine<P> {
         self.start(now, out);
         let Some(record) = self.cx.table.get(member).copied() else { return };
         let removal = if prune { Removal::Pruned } else { Removal::Removed };
-        let done = record.state() == MemberState::Left
+        let is_removed_already = record.state() == MemberState::Left
             && self.membership.forced_leaves.removal_of(member) >= removal;
         let me = self.cx.table.me;
-        if done || member == me || self.membership.leave.is_some() {
+        if is_removed_already || member == me || self.membership.leave.is_some() {
             return;
         }
         self.merger(out).remove(now, member, record.incarnation, removal, Some(me));
         self.gossiper(out).enqueue(now, member, Some(0));
+        // The member gets the update at once, so that it can refute if it still runs.
         if record.is_live() {
             self.gossiper(out).send_record(member, Dest::Member(member));
         }
     }
 
-    /// Reaps the members that this node has forced to leave. It is called when the cluster excludes
-    /// this node, and so has ignored those orders. They must not spread when the node is back.
+    /// Reaps the members that this node has forced to leave. Call it when the cluster excludes this
+    /// node, and so has ignored those orders. They must not spread when the node is back.
     pub(crate) fn drop_own_removals<O: Output<P>>(&mut self, out: &mut O) {
         let removed = self.membership.forced_leaves.removed.iter();
         let own = removed.filter(|(_, (_, by))| *by == Some(self.cx.table.me));
@@ -161,7 +162,7 @@ impl<P: Profile> Engine<P> {
     /// members only, so it does not find a forced leave that gossip missed.
     pub(crate) fn send_forced_leaves<O: Output<P>>(&mut self, to: Dest<P::Address>, out: &mut O) {
         let mut room = self.room_beside(0);
-        // The ages of these updates are unknown by now.
+        // The updates go without their ages, which are unknown by now.
         room.evidence = false;
         self.dissemination.rumors.clear();
         for member in self.membership.forced_leaves.next_members(SENT_ALONG) {

@@ -88,6 +88,7 @@ impl IncarnationLimit {
         }
         let is_repeated = self.not_overridden == Some(at);
         self.not_overridden = Some(at);
+        // Without a boot epoch, `at` is never overridden, because the limit would not rise again.
         if !is_repeated || self.boot == 0 {
             return Some(own);
         }
@@ -117,8 +118,8 @@ impl IncarnationLimit {
         incarnation < self.alive && accepts_boot_epoch(other, own)
     }
 
-    /// Returns true if other members may have rejected this node's incarnation until recently. Then
-    /// it must be gossiped again.
+    /// Returns true if `own` is above this node's rising limit, or at most [`SKEW`] seconds below.
+    /// The limits of other members may lag that much, so they may have rejected `own` until now.
     pub(crate) fn was_recently_above(&self, own: Incarnation) -> bool {
         let limit_rises = self.boot > 0 && self.alive < LAST << 32;
         // The upper half of an incarnation counts seconds.

@@ -58,6 +58,7 @@ impl<A: Copy + PartialEq> Join<A> {
         self.pending.as_ref().map(|pending| pending.attempts)
     }
 
+    /// Returns true if an answer by datagram should have arrived after so many attempts.
     fn is_overdue(&self, attempts: u32) -> bool {
         !self.by_stream && attempts >= OVERDUE_ATTEMPT
     }
@@ -103,7 +104,8 @@ impl<A: Copy + PartialEq> Join<A> {
 
 impl<P: Profile> Engine<P> {
     /// Sends each seed this node's record and requests all members, until a seed answers. Replaces
-    /// a join that is under way. Without seeds, it only ends that join.
+    /// a join that is under way. Without seeds, it only ends that join. Starts no join after a
+    /// leave, or if the only seed is this node itself.
     pub fn join<O: Output<P>>(&mut self, now: Time, seeds: &[P::Address], out: &mut O) {
         self.start(now, out);
         if seeds.is_empty() {
@@ -124,7 +126,8 @@ impl<P: Profile> Engine<P> {
         self.ask_seeds(now, distinct, 1, out);
     }
 
-    /// Makes one attempt to join, and arms the timer of the next. `attempts` includes this one.
+    /// Makes one attempt to join, and arms the timer of the next. `attempts` includes this one. An
+    /// overdue join also compares views with the seeds, in case their answer was lost.
     fn ask_seeds<O: Output<P>>(
         &mut self,
         now: Time,
@@ -160,7 +163,8 @@ impl<P: Profile> Engine<P> {
         self.membership.join.expect_answers(seeds);
     }
 
-    /// Asks the seeds again, because none has answered in time, or ends an overdue join.
+    /// Asks the seeds again, because none has answered in time. Ends the join instead if this node
+    /// has left, or if the join has worked although its answer was lost.
     pub(crate) fn join_timed_out<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         let Some(mut pending) = self.membership.join.pending.take() else { return };
         self.cx.deadlines.disarm(Timer::Join);
@@ -171,6 +175,7 @@ impl<P: Profile> Engine<P> {
             && pending.is_probed
             && pending.seeds.iter().any(is_alive);
         if has_joined {
+            // A comparison of views brings the other members, and reconnect tries the other seeds.
             self.sync_soon(now, out);
             self.remember_seeds(now, &pending.seeds, out);
             return;

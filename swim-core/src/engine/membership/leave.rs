@@ -28,7 +28,7 @@ impl<A: Copy + PartialEq> Leave<A> {
         Self { confirmed_by: Vec::new(), needed, complete: needed == 0 }
     }
 
-    /// Counts a confirmation, once for each address.
+    /// Counts a confirmation, once for each address. Enough of them complete the leave.
     fn confirm(&mut self, from: A) {
         if !self.complete && !self.confirmed_by.contains(&from) {
             self.confirmed_by.push(from);
@@ -38,9 +38,9 @@ impl<A: Copy + PartialEq> Leave<A> {
 }
 
 impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
-    /// Handles an update about this node after it has left. A Left confirms the leave. With any
-    /// other state, the sender lacks the leave and gets it again, within the retransmit limit. That
-    /// is useless if the sender's record has a higher incarnation, which wins anyway.
+    /// Handles an update about this node after it has left. A Left confirms the leave. Any other
+    /// state shows that the sender lacks the leave. The leave is then sent back, within the quota
+    /// of corrections and its retransmit limit, unless the sender's higher incarnation would win.
     pub(crate) fn handle_own_update_after_leave(
         &mut self,
         now: Time,
@@ -58,7 +58,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         }
     }
 
-    /// Counts a member that has received the leave.
+    /// Counts another member that has received the leave. The last needed one completes the leave.
     fn confirm_leave(&mut self, now: Time, source: &Source<P::Address>) {
         let Some(leave) = &mut self.membership.leave else { return };
         if leave.complete || source.member == Some(self.cx.table.me) {
@@ -70,8 +70,8 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         }
     }
 
-    /// Ends the wait for confirmations. The retransmit limit of the leave begins here, so that the
-    /// last gossip rounds before the program ends still send it.
+    /// Ends the wait for confirmations, and queues the leave anew with its whole retransmit limit.
+    /// So the last gossip rounds before the program ends still send it.
     fn complete_leave(&mut self, now: Time) {
         if let Some(leave) = &mut self.membership.leave {
             leave.complete = true;
@@ -101,7 +101,8 @@ impl<P: Profile> Engine<P> {
         let mut needed = CONFIRMATIONS.min(self.cx.table.others());
         let mut asked = Vec::new();
         if self.join_attempts().is_some() {
-            // A seed may have added this node already, even if its answer has not arrived.
+            // The seeds get the leave too, and a confirmation is awaited. A seed may have added
+            // this node already, even if its answer has not arrived.
             asked = self.membership.join.asked().to_vec();
             needed = needed.max(1);
         }

@@ -17,8 +17,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Like [`update_profile`](Self::update_profile), but only the members in `first` receive it at
-    /// once. For the others, it shares its packets with a refutation that is under way.
+    /// Like [`update_profile`](Self::update_profile), but only the members in `first` receive the
+    /// profile at once. The others get it by gossip, in one update with any refutation that waits.
     pub(crate) fn gossip_profile<O: Output<P>>(
         &mut self,
         now: Time,

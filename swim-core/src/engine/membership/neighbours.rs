@@ -53,7 +53,8 @@ impl Neighbours {
         self.members.retain(|neighbour| *neighbour != member);
     }
 
-    /// Returns the neighbour to probe, or `None` if it is the turn of another member.
+    /// Returns the next neighbour in turn. Returns `None` for one in [`WIDE_PROBES`] probes, and
+    /// while there are too few neighbours. The caller then probes the next of all members.
     pub(crate) fn next_target(&mut self, others: usize) -> Option<MemberIdx> {
         self.probes += 1;
         if self.members.len() < wanted_count(others) || self.probes == WIDE_PROBES {

@@ -111,10 +111,11 @@ impl ProbeOrder {
     }
 
     /// Takes the member at `place`, which the caller's schedule proposes, as the next one to probe.
-    /// Returns false if the caller must use [`next`](Self::next) instead.
+    /// Returns false if the caller must use [`next`](Self::next) instead: a promoted member waits,
+    /// or this pass has had too many repeats.
     ///
     /// A schedule skips members when the view changes or a period is late. Until it comes round to
-    /// them again, it proposes members that this pass has probed. A pass accepts one such lap.
+    /// them again, it repeats members that this pass has probed. A pass accepts one lap of repeats.
     pub(crate) fn propose(&mut self, place: u32, moved: &mut impl FnMut(MemberIdx, u32)) -> bool {
         if self.has_promoted() {
             return false;
@@ -136,7 +137,7 @@ impl ProbeOrder {
         }
     }
 
-    /// Moves the member at `place` to the front of those that this pass has not probed yet.
+    /// Promotes the member at `place`, unless this pass has promoted or probed it already.
     pub(crate) fn promote(&mut self, place: u32, moved: &mut impl FnMut(MemberIdx, u32)) {
         let place = place as usize;
         let front = self.cursor + self.promoted;

@@ -21,7 +21,7 @@ impl<P: Profile, O: Output<P>> Records<'_, P, O> {
         self.out.changed(&mut self.cx.table.profiles, change, None);
     }
 
-    /// Sets a new profile and raises the incarnation, without gossip.
+    /// Sets this node's address and metadata, raises its incarnation, and reports that. No gossip.
     pub(crate) fn change_profile(&mut self, profile: P) {
         let me = self.cx.table.me;
         let incarnation = self.cx.table.own_incarnation().saturating_add(1);

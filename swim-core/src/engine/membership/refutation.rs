@@ -12,7 +12,8 @@ use crate::time::Time;
 
 impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
     /// Merges an update about this node itself. A current accusation is refuted, unless this node
-    /// has left, or another process has replaced it under its name.
+    /// has left, or another process has replaced it under its name. Alive updates and outdated
+    /// suspicions have handlers of their own.
     pub(crate) fn apply_own(
         &mut self,
         now: Time,
@@ -46,7 +47,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         };
         let raised = overridden.saturating_add(limit.refutation_step(own, overridden));
         self.cx.stats.own_refutations += 1;
-        // A leave that others report says nothing about this node's health.
+        // A suspicion or a death worsens local health. A reported leave says nothing about health.
         if self.cx.config.mechanisms.local_health && rumor.state != MemberState::Left {
             self.detection.local_health.worsen(1);
         }

@@ -37,8 +37,9 @@ pub(crate) struct OwnName {
 }
 
 impl<P: Profile> Engine<P> {
-    /// Notes at the start of a period whether this node is in touch with its members. After a loss
-    /// of contact, it counts down [`PROBED_PERIODS`] periods in which a member probes this node.
+    /// Updates whether this node is in touch with its members. After missing acks or a possible
+    /// split, it is out of touch until the periods in which it is probed outnumber the others by
+    /// [`PROBED_PERIODS`]. Call it at the start of a period.
     pub(super) fn note_contact(&mut self, now: Time) {
         let Membership { own_name, absence, reconnect, is_excluded, .. } = &mut self.membership;
         let live = self.cx.table.n();
@@ -55,8 +56,8 @@ impl<P: Profile> Engine<P> {
         } else if was_probed && !*is_excluded {
             own_name.missing_periods -= 1;
         } else {
-            // Processes that were replaced together probe each other now and then. Only a node that
-            // has its name is probed in most periods.
+            // Any other period takes one back. Processes that were replaced together probe each
+            // other now and then. Only a node that has its name is probed in most periods.
             own_name.missing_periods = PROBED_PERIODS.min(own_name.missing_periods + 1);
         }
     }
@@ -68,8 +69,9 @@ impl<P: Profile> Engine<P> {
 }
 
 impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
-    /// Handles an update about this node's own name. Returns true if it describes a later process
-    /// at another address that may have replaced this one. The caller then does not refute it.
+    /// Gives way if an update describes a later process with this node's name at another address,
+    /// and this node was out of touch or has lately given way. Then records the time, reports the
+    /// conflict, and returns true: the caller must not refute the update.
     pub(super) fn yield_to_replacement(
         &mut self,
         now: Time,

@@ -31,7 +31,8 @@ impl Sample {
         }
     }
 
-    /// Adds random members of `live` that `fit`, until the sample has `k`.
+    /// Adds random members of `live` that `fit`, until the sample has `k`. The search is bounded,
+    /// so the sample may stay smaller.
     pub(crate) fn fill(
         &mut self,
         k: usize,

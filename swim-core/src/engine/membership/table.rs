@@ -1,4 +1,4 @@
-//! The member table: 24 bytes for each member, and its profile.
+//! The member table: 24 bytes for each member, and its *profile* (name, address and metadata).
 
 use super::absence::Unconfirmed;
 use super::neighbours::Neighbours;
@@ -152,7 +152,7 @@ impl<P: Profile> Table<P> {
         self.profile(member).address(member)
     }
 
-    /// Returns true if a member is known and has this address.
+    /// Returns true if a member is known, in any state, and has this address.
     pub(crate) fn lives_at(&self, member: MemberIdx, address: P::Address) -> bool {
         self.get(member).is_some() && self.address(member) == address
     }
@@ -224,7 +224,7 @@ impl<P: Profile> Table<P> {
         let old = self.records[at];
         self.records[at].incarnation = incarnation;
         if moves {
-            // That only streams reached the member was a fact about its former address.
+            // `ByStream` becomes `Yes`, because only the former address is known to need streams.
             self.records[at].probed = old.probed.min(Probed::Yes);
         }
         if old.is_live() {
@@ -244,8 +244,8 @@ impl<P: Profile> Table<P> {
         self.profiles[at] = P::default();
     }
 
-    /// Changes state and incarnation of a record. No other function may do this, so that counts,
-    /// probe order and view hash always match the records.
+    /// Changes state and incarnation of a record, with the counts, the probe order and the view
+    /// hash. No other function may change a state, so that these always match the records.
     fn write(&mut self, member: MemberIdx, state: Option<MemberState>, incarnation: Incarnation) {
         let at = member.0 as usize;
         let old = self.records[at];
@@ -254,7 +254,7 @@ impl<P: Profile> Table<P> {
         record.state = state;
         record.incarnation = incarnation;
         let live = record.is_live();
-        // Hashing the profile takes most of the time here.
+        // The view hash is updated only if it changes, because hashing takes most of the time here.
         if old.is_live() != live || old.incarnation != incarnation {
             let (identity, content) = self.fingerprint(member);
             if old.is_live() {
@@ -341,7 +341,8 @@ impl<P: Profile> Table<P> {
         self.schedule.as_deref().filter(|_| is_affordable)
     }
 
-    /// The member to probe by the schedule; `None` if the probe order must decide.
+    /// Takes the member to probe by the schedule, and counts it as probed in the probe order.
+    /// `None` if there is no schedule to follow, or the probe order rejects that member.
     #[inline]
     pub(crate) fn scheduled_target(&mut self, now: Time) -> Option<MemberIdx> {
         let member = self.followed_schedule()?.target(now)?;
@@ -356,7 +357,7 @@ impl<P: Profile> Table<P> {
         self.neighbours.as_ref().map_or(self.ring.members(), |neighbours| neighbours.members())
     }
 
-    /// Makes a live member the next one to probe.
+    /// Moves a live member to the front of the probe order, unless this pass has probed it already.
     pub(crate) fn probe_soon(&mut self, member: MemberIdx) {
         let Some(place) = self.get(member).map(|record| record.place) else { return };
         let Self { records, ring, .. } = self;

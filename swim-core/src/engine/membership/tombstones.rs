@@ -27,7 +27,8 @@ impl Tombstones {
 }
 
 impl<P: Profile, O: Output<P>> Records<'_, P, O> {
-    /// Marks a member as Dead or Left and keeps its tombstone.
+    /// Marks and reports a member as Dead or Left, and restarts the timer that reaps it. Drops any
+    /// earlier forced leave. For Left, this node also stops reconnecting to the address.
     pub(crate) fn keep_tombstone(
         &mut self,
         now: Time,
@@ -52,7 +53,8 @@ impl<P: Profile, O: Output<P>> Records<'_, P, O> {
 }
 
 impl<P: Profile> Engine<P> {
-    /// Reaps a member that died or left. Does nothing for this node and for live members.
+    /// Removes a member that died or left, and reports that. All other state about it goes too,
+    /// because its index may be reused. Does nothing for this node and for live members.
     pub(crate) fn reap<O: Output<P>>(&mut self, member: MemberIdx, out: &mut O) {
         let Some(record) = self.cx.table.get(member).copied() else { return };
         if member == self.cx.table.me || record.is_live() {
