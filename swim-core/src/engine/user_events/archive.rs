@@ -1,4 +1,5 @@
 //! The archive of received events: IDs, and the bodies that can still be sent. Both are bounded.
+//! A `Notice` is an event, and a `Stamp` is its ID, which begins with a Lamport time.
 //!
 //! When there are too many IDs, the lowest ones are removed and a floor rises. An unknown event at
 //! or below the floor may have been removed before, so it is not delivered.
@@ -89,13 +90,14 @@ impl<B: Body> Archive<B> {
         self.get(stamp)?.notice.as_ref()
     }
 
-    /// Returns true if an unknown event may have been forgotten, so that it is not delivered.
+    /// Returns true if an event that is not in the archive must not be delivered. It may have been
+    /// delivered and removed, or be from before the join.
     pub(crate) fn is_past(&self, stamp: Stamp, clock: u64) -> bool {
         let is_above_roof = self.roof > clock && stamp.ltime >= self.roof;
         stamp.ltime <= self.floor || is_above_roof || self.cleared.contains(&stamp)
     }
 
-    /// Returns true if events that follow this one need not wait for it.
+    /// Returns true if no event has to wait for this one: it is delivered or too old to fetch.
     pub(crate) fn is_settled(&self, stamp: Stamp) -> bool {
         match self.get(stamp) {
             Some(entry) => entry.missing == 0,
@@ -112,8 +114,9 @@ impl<B: Body> Archive<B> {
         debug_assert!(self.entries.len() <= MAX_IDS && self.arrivals.len() <= self.entries.len());
     }
 
-    /// Returns the next event to remove before one with `len` bytes is added. The flag says whether
-    /// to forget its ID too, or only to drop the body.
+    /// Returns the next event to remove before one with `len` bytes is added. The flag is true if
+    /// its ID must go too, and false if only its body must go. Returns `None` if there is room, or
+    /// if the oldest body `is_needed` and the limits of a burst allow it to stay.
     pub(super) fn next_surplus(
         &self,
         len: usize,
@@ -138,8 +141,8 @@ impl<B: Body> Archive<B> {
         Some((removed, true))
     }
 
-    /// Returns the events whose bodies must be dropped before one with `len` bytes is added, with
-    /// the times of their arrival.
+    /// Returns the oldest events, with their times of arrival, whose bodies must go so that a new
+    /// one of `len` bytes stays within [`MAX_BODIES`] and [`MAX_BYTES`].
     pub(crate) fn next_to_drop(
         &self,
         len: usize,
@@ -171,7 +174,7 @@ impl<B: Body> Archive<B> {
         }
     }
 
-    /// Returns the time above which no event was forgotten and no body dropped.
+    /// Returns the Lamport time above which events are from after the join, and have their bodies.
     pub(crate) fn whole_above(&self) -> u64 {
         self.floor.max(self.begin).max(self.dropped)
     }
@@ -188,7 +191,7 @@ impl<B: Body> Archive<B> {
         }
     }
 
-    /// Ends the delivery of unknown events up to `clock`.
+    /// Raises the floor to `clock`, so that unknown events up to that time are not delivered.
     pub(crate) fn close(&mut self, clock: u64) {
         self.floor = self.floor.max(clock);
     }

@@ -98,13 +98,15 @@ impl<B: Body> Backlog<B> {
 }
 
 impl<P: Profile> Engine<P> {
-    /// Takes room for a new event of this node from its window. Returns false if it has to wait.
+    /// Takes room for a new event from the window. Returns false if the event has to wait, because
+    /// there is no room or earlier events wait.
     pub(super) fn take_window(&mut self, now: Time, len: usize) -> bool {
         self.user_events.backlog.events.is_empty() && self.take_room(now, len)
     }
 
-    /// Takes room for an event from the window. First opens a new window if one is due, the queued
-    /// events have mostly spread, and the archive has room.
+    /// Takes room for an event from the window, or returns false. First opens a new window if one
+    /// is due, the queued events have mostly spread, and the archive has room. A single-node
+    /// cluster needs no window.
     fn take_room(&mut self, now: Time, len: usize) -> bool {
         if self.cx.table.others() == 0 {
             return true;
@@ -116,8 +118,8 @@ impl<P: Profile> Engine<P> {
         self.user_events.backlog.take_room(len, ALL_WINDOWS / self.cx.table.n().max(1))
     }
 
-    /// Delivers an event to this node's user, and keeps it for a later window. The clock does not
-    /// advance, because other members must not learn of the event yet.
+    /// Delivers an event to this node's user, and keeps it for a later window. Fails if too much
+    /// waits. The clock does not advance, because other members must not learn of the event yet.
     pub(super) fn add_to_backlog<O: Output<P>>(
         &mut self,
         id: u64,

@@ -3,6 +3,8 @@
 //! A Lamport clock alone does not reveal a gap, so each event names its direct predecessors. These
 //! are the latest events that its origin had delivered: none of them is a predecessor of another.
 //! An event whose predecessors are missing is held back until they arrive or a timeout ends.
+//! A `Notice` is an event, and a `Stamp` is its ID. The methods of `UserEvents` return the events
+//! that they deliver, and the engine hands these to the user.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -115,7 +117,8 @@ impl<B: Body> UserEvents<B> {
         delivered
     }
 
-    /// Marks one event as delivered, and returns it. Returns `None` if its body was dropped.
+    /// Marks one event as delivered, adds it to the frontier, and returns it. `None` if its body
+    /// was dropped. Just after a join, this also rejects the skipped predecessors for good.
     fn mark_delivered(&mut self, stamp: Stamp) -> Option<Notice<B>> {
         let entry = self.archive.get_mut(stamp)?;
         entry.missing = 0;
@@ -185,14 +188,16 @@ impl<B: Body> UserEvents<B> {
         released
     }
 
-    /// After the floor rose, delivers the events that wait only for predecessors at or below it.
+    /// Ends the waits for predecessors that the archive rejects as too old, and delivers the events
+    /// that waited for no others. Call it after the archive has forgotten an ID or begun a history.
     pub(super) fn deliver_past(&mut self) -> Vec<Notice<B>> {
-        // The pairs are sorted by predecessor, so those at or below the floor come first.
+        // The pairs are sorted by predecessor, so the old ones come first.
         let mut past = Vec::new();
         for &(before, held) in &self.order.waiting {
             if !self.archive.is_past(before, self.clock) {
                 break;
             }
+            // An old predecessor that has arrived and is held back itself is still waited for.
             if self.archive.is_settled(before) {
                 past.push((before, held));
             }
@@ -208,7 +213,8 @@ impl<B: Body> UserEvents<B> {
 }
 
 impl<P: Profile> Engine<P> {
-    /// Delivers an event that was just archived, or holds it back and fetches its predecessors.
+    /// Delivers an event that was just archived, or holds it back and fetches its predecessors. If
+    /// too many events are then held back, the oldest is delivered.
     pub(super) fn deliver_in_order<O: Output<P>>(
         &mut self,
         now: Time,

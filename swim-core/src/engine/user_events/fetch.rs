@@ -1,4 +1,4 @@
-//! Fetch: requests missing events by stream.
+//! Fetch: requests missing events by stream. A `Notice` is an event, and a `Stamp` is its ID.
 //!
 //! These are predecessors that have not arrived, and events that are too long for a datagram.
 
@@ -57,8 +57,8 @@ impl MissingEvents {
         self.by_stamp.remove(&stamp);
     }
 
-    /// Returns the events to request now, and counts the requests. Also returns how many events
-    /// were given up after their last request.
+    /// Returns the events to request now, and doubles the wait until their next request. Also
+    /// removes the events whose last request has timed out, and returns their number.
     fn take_due(&mut self, now: Time, interval: Duration) -> (Vec<Stamp>, u64) {
         let mut due = Vec::new();
         let mut given_up = 0;
@@ -78,8 +78,8 @@ impl MissingEvents {
         (due, given_up)
     }
 
-    /// Makes the requests to a member due again, without counting them twice. Returns false if none
-    /// are open.
+    /// Makes the open requests to a member due again, and takes back their last attempt so that the
+    /// repeat does not count. Returns false if none are open.
     fn repeat_requests(&mut self, now: Time, from: MemberIdx) -> bool {
         let mut found = false;
         for event in self.by_stamp.values_mut() {
@@ -142,8 +142,8 @@ impl<P: Profile> Engine<P> {
         self.fetch_at(now, now, stamp, from, out);
     }
 
-    /// A long answer to a fetch was probably cut off at its maximum length. The events that are
-    /// still missing are then requested again at once.
+    /// Requests the events that are still missing from a member again at once, if it has sent many
+    /// bytes. Such a message was probably an answer that was cut off at its maximum length.
     pub(super) fn fetch_rest<O: Output<P>>(
         &mut self,
         now: Time,
@@ -156,12 +156,17 @@ impl<P: Profile> Engine<P> {
         }
         let whole = received.iter().filter(|notice| matches!(notice.said, Said::Whole(_)));
         let bytes: usize = whole.map(Notice::body_len).sum();
-        if bytes > MAX_ANSWER / 2 && self.user_events.missing.repeat_requests(now, from) {
+        if bytes <= MAX_ANSWER / 2 {
+            return;
+        }
+        let has_due_requests = self.user_events.missing.repeat_requests(now, from);
+        if has_due_requests {
             self.arm_fetch(now, now, out);
         }
     }
 
-    /// Plans to request an event from `from` at `due`. An earlier plan only gets the new member.
+    /// Plans to request an event from `from` at `due`. If a request is planned already, it keeps
+    /// its time and goes to `from`. If too many events are missing, this one is given up.
     fn fetch_at<O: Output<P>>(
         &mut self,
         now: Time,
@@ -220,8 +225,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Returns the member to ask for an event: the member that named the event last. Every second
-    /// request goes to a random member, in case the first member does not answer.
+    /// Returns the member to ask for an event. Odd requests go to the member that named the event
+    /// last, if it may still answer. The others go to a random member, in case that one is silent.
     fn member_to_ask(&mut self, stamp: Stamp) -> Option<MemberIdx> {
         let event = self.user_events.missing.by_stamp.get(&stamp)?;
         let is_its_turn = event.requests % 2 == 1;

@@ -1,6 +1,7 @@
 //! Gossip of user events: in datagrams shared with updates, and in separate rounds for new events.
 //!
 //! While both updates and events wait, updates fill at most three quarters of a datagram.
+//! A `Notice` is an event, and a `Stamp` is its ID.
 
 use super::UserEvents;
 use crate::engine::Engine;
@@ -192,7 +193,8 @@ impl<B: Body> UserEvents<B> {
         &self.queue.batch
     }
 
-    /// Puts the events that are to be sent again back into the queue.
+    /// Puts the events that are to be sent again back into the queue. If the queue stays empty, the
+    /// next [`CHECKS`] pings compare recent events.
     fn requeue_taken(&mut self) {
         while let Some((priority, event)) = self.queue.taken.pop() {
             self.requeue(priority, event);
@@ -225,15 +227,16 @@ impl<B: Body> UserEvents<B> {
 }
 
 impl<P: Profile> Engine<P> {
-    /// Returns the retransmit limit of events. It is at least that of updates.
+    /// Returns the retransmit limit of events, in which each transmission counts as [`SENT`]. It is
+    /// at least the limit of updates.
     fn event_retransmit_weight(&self) -> u32 {
         let mut weight = self.cx.retransmit_weight();
-        // In a burst, a member that misses an event fetches it when the next one names it.
+        // A burst needs no higher limit: a missed event is fetched when the next one names it.
         if self.user_events.queue.len() > FEW {
             return weight;
         }
-        // Below ten members, the limit of updates often misses one member while others fail. The
-        // repair would be too late for a query.
+        // Below ten members, the limit is doubled. The limit of updates often misses one member
+        // there while others fail, and the repair would be too late for a query.
         let others = self.cx.table.others();
         let can_miss = others > self.cx.config.fanout && self.cx.table.n() < 10;
         if can_miss {
@@ -261,8 +264,7 @@ impl<P: Profile> Engine<P> {
         }
         self.user_events.enqueue(stamp, own);
         if own {
-            // Each round reaches `fanout` different members. In a small cluster, one round reaches
-            // all members.
+            // An own event gets early rounds up to its retransmit limit, each to `fanout` members.
             let rounds =
                 (self.event_retransmit_weight() / SENT).div_ceil(self.cx.config.fanout as u32);
             self.user_events.queue.early_rounds = rounds;
@@ -271,8 +273,8 @@ impl<P: Profile> Engine<P> {
         self.arm_spread(now, out);
     }
 
-    /// A node that has lately needed a relay may reach few members, so its gossip may be lost. This
-    /// sends its own event to that relay too. The many rounds of a burst reach the relay anyway.
+    /// Sends an own event to a relay that this node has lately needed, because its gossip may reach
+    /// few members. Not so in a burst, whose many rounds reach the relay anyway.
     fn send_to_useful_relay<O: Output<P>>(&mut self, now: Time, stamp: Stamp, out: &mut O) {
         if self.user_events.queue.len() <= FEW
             && let Some(relay) = self.useful_relay(now)
@@ -291,7 +293,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Sends the next events that fit into `room` bytes. Returns false if there were none.
+    /// Sends the next events that fit into `room` bytes. Returns false if there were none. The
+    /// events stay out of the queue until `requeue_taken` is called.
     fn send_batch<O: Output<P>>(&mut self, to: Dest<P::Address>, room: usize, out: &mut O) -> bool {
         let limit = self.event_retransmit_weight();
         let max_len = self.max_gossiped_len();
@@ -329,7 +332,7 @@ impl<P: Profile> Engine<P> {
         self.room_beside(wire_size::NOTICES).bytes
     }
 
-    /// Returns the next `fanout` members of the walk.
+    /// Returns the next `fanout` members of the walk, or random ones if neighbours are too few.
     pub(crate) fn next_event_targets(&mut self) -> Sample {
         let has_too_few_neighbours = self.cx.table.neighbours.is_some()
             && self.cx.table.nearest().len() < self.cx.config.fanout;
@@ -345,8 +348,8 @@ impl<P: Profile> Engine<P> {
         targets
     }
 
-    /// Sends queued events to the next `fanout` members, and arms the next round. Runs between two
-    /// gossip rounds, while events are urgent.
+    /// Sends queued events to the next `fanout` members, offers events to those that only streams
+    /// reach, and arms the next round. Runs between two gossip rounds, while events are urgent.
     fn event_gossip_round<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         let targets = self.next_event_targets();
         let early_rounds = &mut self.user_events.queue.early_rounds;
@@ -391,6 +394,7 @@ impl<P: Profile> Engine<P> {
         if !self.cx.deadlines.disarm(Timer::Spread) {
             return;
         }
+        // After a seed's answer, this timer also ends the wait for the cluster's clock.
         if self.join_attempts().is_none() {
             self.send_buffered_events(now, out);
         }

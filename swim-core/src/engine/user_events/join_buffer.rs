@@ -136,7 +136,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Adds an event to the join buffer and delivers it to this node's user.
+    /// Advances the clock to an event, adds it to the join buffer, and delivers it to the user.
     pub(super) fn buffer_event<O: Output<P>>(
         &mut self,
         stamp: Stamp,
@@ -152,8 +152,8 @@ impl<P: Profile> Engine<P> {
         self.publish_events(&[notice], out);
     }
 
-    /// Drops or sends the buffered events if the cluster's clock will not arrive any more. Call it
-    /// at the start of each period.
+    /// Drops expired events from the join buffer, or all if the join has ended without a member.
+    /// Sends the rest once the wait for the cluster's clock is over. Call it in each period.
     pub(crate) fn check_join_buffer<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         let has_others = self.cx.table.others() > 0;
         if !has_others && self.join_attempts().is_none() {
@@ -170,9 +170,9 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Sends the events in the join buffer after a seed has answered. If no clock came before the
-    /// answer, one may come just after it, or from another seed. So the events wait a little
-    /// longer, but not for seeds that never answer.
+    /// Sends the events in the join buffer if the cluster's clock has arrived. Otherwise arms the
+    /// timer that sends them soon: the clock may still come, from this seed or from another one
+    /// that has not answered yet. Call it after a seed has answered.
     pub(crate) fn handle_join_answer<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         if self.user_events.history != History::AwaitsClock {
             self.send_buffered_events(now, out);
@@ -184,8 +184,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Sends the events in the join buffer, and ends the buffer. This node's user does not receive
-    /// them again. All of them get new Lamport times, above this node's clock.
+    /// Ends the join buffer, and sends its events that have not expired, with new Lamport times.
+    /// This node's user does not receive them again. Does nothing while no other member is live.
     pub(crate) fn send_buffered_events<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         if self.cx.table.others() == 0 {
             return;
@@ -198,7 +198,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Sends an event that this node's user has received already. No send limit applies.
+    /// Archives and gossips an event that this node's user has received already. No limit applies.
     pub(super) fn send_delivered_event<O: Output<P>>(
         &mut self,
         now: Time,
@@ -213,6 +213,7 @@ impl<P: Profile> Engine<P> {
         self.user_events.clock = stamp.ltime;
         let own = true;
         self.store_event(now, Notice { stamp, after, said: Said::Whole(body) }, own, out);
+        // The event is only marked as delivered, so that the next one names it as a predecessor.
         self.user_events.deliver(stamp);
     }
 
@@ -221,8 +222,9 @@ impl<P: Profile> Engine<P> {
         self.user_events.delayed.get_or_insert_with(|| JoinBuffer::new(now));
     }
 
-    /// Delivers an event to this node's user, and keeps it in `delayed`. The clock does not
-    /// advance, because other members must not learn of the event yet.
+    /// Delivers an event to this node's user, and keeps it in `delayed`. A full buffer drops its
+    /// expired events, and fails if it is still full. The clock does not advance, because other
+    /// members must not learn of the event yet.
     pub(super) fn delay_event<O: Output<P>>(
         &mut self,
         now: Time,
@@ -263,7 +265,7 @@ impl<P: Profile> Engine<P> {
                 continue;
             };
             if self.cx.table.others() > 0 {
-                // The events are sent soon, so newer ones must not displace them.
+                // The events are sent soon. A new `since` keeps newer ones from displacing them.
                 buffer.since = now;
             }
             buffer.push(BufferedEvent { stamp, body, until: now + MAX_WAIT });

@@ -1,8 +1,9 @@
 //! Repair: two members compare their recent events, because gossip misses a member now and then.
+//! A `Notice` is an event, and a `Stamp` is its ID.
 //!
 //! They compare one hash over recent IDs, then the IDs, and fetch the missing events by stream.
 //! They leave out events that may still be on their way, and events that one of the two members has
-//! forgotten.
+//! forgotten. An event is *settled* once it has had time to reach all members.
 //!
 //! Where only streams pass, this exchange replaces gossip. A stream does not show which member has
 //! opened it, so the receiver would reject gossiped events. A list of IDs names its sender.
@@ -29,8 +30,8 @@ const OFFERED: u32 = 10;
 const AFTER_REFUTATION: u32 = 10;
 
 impl<B: Body> UserEvents<B> {
-    /// Returns the range of Lamport times to compare: events that arrived until `settled`. The
-    /// first time is exclusive, the last inclusive.
+    /// Returns the range of Lamport times to compare, as `(above, upto)`; `None` if it is empty. It
+    /// has the latest [`WINDOW`] events that arrived until `settled` and still have their bodies.
     fn window(&self, settled: Time) -> Option<(u64, u64)> {
         let upto = self.archive.settled_upto(settled).min(self.clock);
         let first_omitted = self.archive.between(0, upto).rev().nth(WINDOW);
@@ -38,6 +39,7 @@ impl<B: Body> UserEvents<B> {
         (above < upto).then_some((above, upto))
     }
 
+    /// Returns this node's clock, and a hash of the event IDs in a range of Lamport times.
     fn summary(&self, above: u64, upto: u64) -> Recent {
         let mut hash = 0_u64;
         for stamp in self.archive.between(above, upto) {
@@ -78,7 +80,7 @@ impl<P: Profile> Engine<P> {
         Time(now.0.saturating_sub(micros(ON_THE_WAY * self.cx.config.gossip_interval)))
     }
 
-    /// Sends this node's clock, with a hash over its recent events if there are any.
+    /// Sends this node's clock and a hash of its recent events, unless the clock is still 0.
     pub(crate) fn compare_recent_events<O: Output<P>>(
         &mut self,
         now: Time,
@@ -112,15 +114,15 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Compares recent events with the member that was just pinged, in case gossip has missed one.
-    /// That happens for a few pings after the last event was gossiped, if they carry no gossip.
+    /// Compares recent events with `member`, in case gossip has missed one. Call it after a ping.
+    /// It waits until gossip has ended and all events are settled, and then runs `checks` times.
     pub(crate) fn check_recent_events<O: Output<P>>(
         &mut self,
         now: Time,
         member: MemberIdx,
         out: &mut O,
     ) {
-        // A period sends at most `fanout` messages. The ping and a view hash may take two.
+        // A period sends at most `fanout` messages, and this is the third after ping and view hash.
         let is_enabled = self.cx.config.mechanisms.checks && self.cx.config.fanout >= 3;
         if !is_enabled || self.user_events.checks == 0 {
             return;
@@ -161,8 +163,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Returns the sender of a message and its incarnation, if it has to refute an accusation. It
-    /// may then have missed events, unless the clock shows that there were none.
+    /// Returns the sender of a message and its incarnation, if it has to refute an accusation, and
+    /// so may have missed events. `None` also if the clock is 0, because there were no events.
     #[inline]
     pub(crate) fn accused_sender(
         &self,
@@ -173,13 +175,14 @@ impl<P: Profile> Engine<P> {
         }
         let member = source.member?;
         let record = self.cx.table.get(member)?;
+        // If only an ack has ended the suspicion here, the member still has to refute it.
         let is_accused = matches!(record.state(), MemberState::Suspect | MemberState::Dead)
             || self.detection.suspicions.is_confirmed_alive(member, record.incarnation);
         is_accused.then_some((member, record.incarnation))
     }
 
-    /// Compares events with a member if it has just refuted the `accused` incarnation. Its clock may
-    /// be behind, and a new member would take its next event for one from before its join.
+    /// Compares events with a member if it has just refuted the `accused` incarnation. That
+    /// advances its clock, or new members could reject its next event as older than their join.
     pub(crate) fn compare_after_refutation<O: Output<P>>(
         &mut self,
         now: Time,
@@ -195,7 +198,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Sends a hash of the recent events. If no event has arrived lately, the range has no end.
+    /// Sends a hash of the recent events. If all are settled, the range has no end. Sends nothing
+    /// for an empty range, or while this node awaits the cluster's clock.
     fn compare_latest_events<O: Output<P>>(&mut self, now: Time, member: MemberIdx, out: &mut O) {
         let (events, settled) = (&self.user_events, self.settled_time(now));
         let oldest = events.archive.whole_above();
@@ -209,8 +213,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Sends the IDs of the latest events to a member, if only streams reach it. The member fetches
-    /// those that it lacks, and answers with those that this node lacks.
+    /// Sends the IDs of the latest events to a member that only streams reach, within the period's
+    /// quota. The member fetches those that it lacks, and answers with those that this node lacks.
     pub(crate) fn offer_events<O: Output<P>>(&mut self, now: Time, to: MemberIdx, out: &mut O) {
         let events = &mut self.user_events;
         let needs_offer = self.detection.stream_fallback.only_streams_reach(&self.cx, to);
@@ -226,7 +230,7 @@ impl<P: Profile> Engine<P> {
             above = above.max(first_omitted.ltime);
         }
         let stamps: Vec<Stamp> = events.archive.between(above, u64::MAX).collect();
-        // An empty offer only asks for events. A node that receives datagrams gets them anyway.
+        // An empty offer only asks for events. It is skipped if this node gets them by datagram.
         if stamps.is_empty() && !self.detection.stream_fallback.only_streams_pass(&self.cx.config) {
             return;
         }
@@ -239,8 +243,9 @@ impl<P: Profile> Engine<P> {
         source.member.is_some_and(|member| self.cx.table.is_live(member))
     }
 
-    /// Compares a hash over another member's recent events. If it differs, sends this node's event
-    /// IDs. A joining node only takes the clock from the message.
+    /// Advances the clock to that of a live member, and compares the hash of its recent events,
+    /// within the period's quota. If the hash differs, sends this node's event IDs. A joining node
+    /// only begins its history at the clock in the message.
     pub(super) fn handle_recent<O: Output<P>>(
         &mut self,
         now: Time,
@@ -255,7 +260,7 @@ impl<P: Profile> Engine<P> {
         if !self.is_from_live_member(source) {
             return;
         }
-        // After a restart of all members, this node's next event must not look old.
+        // This node's clock may be behind after a restart, and its next event would then look old.
         self.user_events.advance_clock(recent.clock, &self.membership.incarnation_limit);
         let upto = recent.upto;
         let above = recent.above.max(self.user_events.archive.whole_above());
@@ -264,7 +269,7 @@ impl<P: Profile> Engine<P> {
         }
         let back = Dest::Address(source.address);
         if above > recent.above {
-            // This node has forgotten a part of the range: the other member compares the rest.
+            // This node lacks the start of the range, so it sends its own hash of the rest.
             self.send_summary(back, above, upto, out);
         } else if self.user_events.summary(above, upto).hash != recent.hash {
             self.send_held(back, above, upto, out);
@@ -287,7 +292,8 @@ impl<P: Profile> Engine<P> {
             && self.is_from_live_member(source)
     }
 
-    /// Ignores events up to `clock`, because they were sent before this node joined.
+    /// Begins this node's history at the cluster's `clock`, unless that exceeds the limit. Earlier
+    /// events are not fetched. Delivers the events that need not wait, and sends the join buffer.
     fn begin_history<O: Output<P>>(&mut self, now: Time, clock: u64, out: &mut O) {
         if clock < self.membership.incarnation_limit.event_limit() {
             self.user_events.advance_clock(clock, &self.membership.incarnation_limit);
@@ -297,7 +303,7 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Sends the IDs of this node's events in a range.
+    /// Sends the IDs of this node's events in a range whose hashes have differed.
     fn send_held<O: Output<P>>(
         &mut self,
         to: Dest<P::Address>,
@@ -315,8 +321,8 @@ impl<P: Profile> Engine<P> {
         self.transmit_notices(to, held, out);
     }
 
-    /// Sends the events that another member lacks in a range, and fetches those that this node
-    /// lacks.
+    /// Handles the event IDs that a live member has in a range, within the period's quota. Sends
+    /// the events that the member lacks, and fetches those that this node lacks.
     pub(super) fn handle_held<O: Output<P>>(
         &mut self,
         now: Time,
@@ -342,6 +348,7 @@ impl<P: Profile> Engine<P> {
         }
         let Some(from) = source.member else { return };
         for stamp in theirs {
+            // Another member has the event, so it is not lost if this node leaves.
             self.user_events.unspread.remove(stamp);
             let in_range = above < stamp.ltime && stamp.ltime <= upto;
             if in_range && self.user_events.archive.get(stamp).is_none() {

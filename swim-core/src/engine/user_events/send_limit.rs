@@ -48,7 +48,7 @@ impl Retention {
 
 impl<P: Profile> Engine<P> {
     pub(super) fn retention(&self, now: Time) -> Retention {
-        // The events of a single-node cluster are needed by no other member.
+        // In a single-node cluster, an interval of zero keeps no event for other members.
         let has_others = self.cx.table.others() > 0;
         let gossip_interval =
             if has_others { self.cx.config.gossip_interval } else { Duration::ZERO };
@@ -67,7 +67,7 @@ impl<P: Profile> Engine<P> {
         IDS + len > self.max_gossiped_len()
     }
 
-    /// Returns the bytes that an event of `len` bytes needs in the archive.
+    /// Returns the free bytes that an event needs in the archive. A long one must leave a reserve.
     pub(super) fn room_for(&self, len: usize) -> usize {
         if self.is_long(len) { len + RESERVED } else { len }
     }
