@@ -1,6 +1,9 @@
 //! Address validation (the term of RFC 9000, section 8): an update that places a member at a new
 //! address counts once that member has answered a challenge there.
 //!
+//! A packet *pays* for the pings that it causes: their bytes are taken off its *budget*, so that a
+//! forged packet cannot make this node flood an address.
+//!
 //! Updates from unvalidated addresses have a rate limit and a quota of their own, so they displace
 //! no updates from members. The host of the new address is an exception: its updates have the same
 //! priority as those of members, so that it can correct reports about itself. All pending updates
@@ -44,8 +47,8 @@ impl PingSizes {
         Self { ping: datagram_len(cookie::ping(u64::MAX, 0)), ack: datagram_len(ack) }
     }
 
-    /// Returns the bytes of a ping to this member. The member may not know this node, and its ack
-    /// must then stay within the amplification limit.
+    /// Returns the bytes of a ping to this member: at least a third of the bytes of its ack. The
+    /// member may not know this node, and then keeps its ack within the amplification limit.
     fn ping_to(self, name: &MemberId) -> usize {
         // A long name and its message have length fields that are one byte longer each.
         let ack = self.ack + name.as_str().len() + 2;
@@ -89,9 +92,9 @@ impl Validation {
         self.sizes.ping
     }
 
-    /// Holds back an update that places a member at `address`. The first ping of a new address is
-    /// taken off `budget` at once. Call [`pay_for_repeats`](Self::pay_for_repeats) after the last
-    /// update of the packet, to pay for further pings.
+    /// Adds an update to the running validation of `address`, or starts one and pays for its first
+    /// ping. The result says if the update is dropped or rejected instead. Call
+    /// [`pay_for_repeats`](Self::pay_for_repeats) after the last update of the packet.
     pub(crate) fn hold_back(
         &mut self,
         challenges: &mut Challenges,
@@ -107,14 +110,14 @@ impl Validation {
         if let Some(known @ Challenge { state: State::Address(pending), .. }) =
             challenges.find(&target)
         {
+            let may_retry = known.quota < quota;
             match pending.stage {
                 ValidationStage::Pinged { .. } | ValidationStage::ByStream => {
                     let cookie = known.cookie;
                     return self.add_update(challenges, cookie, update, ping_len, budget);
                 }
-                // The address has just failed. Only a member's report gets another try, and only if
-                // an unknown peer had caused the first one.
-                ValidationStage::Rejected if known.quota >= quota => return HoldResult::Rejected,
+                // The address has just failed. Only a member's first report gets another try.
+                ValidationStage::Rejected if !may_retry => return HoldResult::Rejected,
                 ValidationStage::Rejected | ValidationStage::Answered => {
                     finished = Some((known.cookie, pending.answered_by.clone()));
                 }
@@ -135,7 +138,8 @@ impl Validation {
         HoldResult::Pending { displaced: count_updates(displaced) }
     }
 
-    /// Adds an update about an address that is already being validated.
+    /// Adds an update to a running validation, and lengthens the pings if its name needs that. A
+    /// member's report moves the validation to the quota of members, which may displace another.
     fn add_update(
         &mut self,
         challenges: &mut Challenges,
@@ -146,7 +150,6 @@ impl Validation {
     ) -> HoldResult {
         let quota = quota_of(update.reporter);
         let mut displaced = 0;
-        // An address that an unknown peer reported first moves to the quota of members.
         if challenges.get_mut(cookie).is_some_and(|challenge| challenge.quota < quota)
             && let Some(mut challenge) = challenges.remove(cookie)
         {
@@ -161,8 +164,8 @@ impl Validation {
         pending.lengthen_pings(ping_len, budget);
         self.reported.push(cookie);
         match pending.add(update, target.address().ip()) {
-            HoldResult::Pending { displaced: one } => {
-                HoldResult::Pending { displaced: displaced + one }
+            HoldResult::Pending { displaced: at_address } => {
+                HoldResult::Pending { displaced: displaced + at_address }
             }
             other => other,
         }
@@ -215,8 +218,8 @@ impl Validation {
         true
     }
 
-    /// Takes the step of a validation that is due. `may_ping` is false while the transport allows
-    /// no connection to the address.
+    /// Returns the due step of a validation, and schedules the next one or ends the validation.
+    /// While the transport allows no connection, `may_ping` is false, and the first ping waits.
     pub(crate) fn advance(
         &self,
         challenges: &mut Challenges,
@@ -259,8 +262,8 @@ pub(crate) fn take_expected_answer(challenges: &mut Challenges, from: SocketAddr
     }
 }
 
-/// Handles the answer of a member. Returns the updates about this member, which are now validated,
-/// and those about other members at its address, which are rejected.
+/// Ends a validation, because the member `name` has answered. Returns the updates about this
+/// member, which are now validated, and those about other members there, which are rejected.
 pub(crate) fn handle_answer(
     challenges: &mut Challenges,
     cookie: u64,

@@ -1,6 +1,7 @@
 //! Removes updates about members that this node rejects, whichever way they come.
 //!
-//! A rejection is local: this node ignores the update, and gossips nothing about it.
+//! A rejection is local: this node ignores the update, and gossips nothing about it. The embedding
+//! program can reject members with the callbacks `admit` and `admit_merge`, which is a *veto*.
 
 mod report;
 
@@ -116,14 +117,15 @@ impl Admission {
         self.admit.is_some() || self.admit_merge.is_some() || self.is_full(env)
     }
 
-    /// Returns true if a peer has a place in the table. `admit` may reject the return of a member
-    /// that has died or left.
+    /// Returns true if a peer needs no new admission, because it has a record here. With `admit`,
+    /// the record must be live, because `admit` may reject the return of a dead or left member.
     pub(super) fn accepts(&self, env: &Env, name: &str) -> bool {
         env.protocol.held_record(name).is_some_and(|it| it.state.is_live() || self.admit.is_none())
     }
 
-    /// Asks the embedding program about the sender of a request for all members, before the request
-    /// is answered. Returns false if the program rejects it.
+    /// Asks the embedding program about the record of a joining peer, if the usual check would come
+    /// only after the join is answered. Returns false, and records the rejection, if the program
+    /// rejects the peer. Returns true if it accepts the peer, or is not asked.
     pub(super) fn check_requester(
         &mut self,
         env: &mut Env,
@@ -132,12 +134,12 @@ impl Admission {
     ) -> bool {
         let Some(address) = update.address else { return true };
         let known = env.protocol.held_record(update.id);
-        // Usually the program sees the sender's record in time anyway. It sees it only after the
-        // answer if the address must be validated first, or if a tombstone overrides the record.
+        // The usual check comes too late if the address must be validated first, or if the known
+        // record overrides the update.
         let needs_validation = address.ip() != from.ip();
         let is_overridden = known.is_some_and(|it| update.incarnation < it.incarnation);
         let is_late = needs_validation || is_overridden;
-        // Only the address and the metadata are compared, even if the incarnation is outdated.
+        // The highest incarnation makes `has_changes` compare an outdated update too.
         let as_latest = UpdateRef { incarnation: u64::MAX, ..*update };
         let is_changed = known.is_none_or(|it| has_changes(it, &as_latest));
         if !is_late || !is_changed || self.is_forbidden(env, update.id, &address) {
@@ -175,9 +177,11 @@ impl Admission {
         self.pending_members.insert(name.into());
     }
 
-    /// Removes rejected updates from a packet. This costs next to nothing if there is room and the
-    /// embedding program decides nothing. Otherwise it takes a hash per update, and a call of the
-    /// program for each change.
+    /// Removes from a packet the rejected updates, the join requests of rejected peers, and the
+    /// digests of views that differ only in rejected members. Remembers a new such difference.
+    ///
+    /// This costs next to nothing if there is room and the embedding program decides nothing.
+    /// Otherwise it takes a hash per update, and a call of the program for each change.
     pub(super) fn remove_rejected(
         &mut self,
         env: &mut Env,
@@ -193,8 +197,8 @@ impl Admission {
         let mut table_has_room = room > 0;
         let may_lack_room = room == 0 || updates > room;
         if may_lack_room {
-            // New members may replace those that died or left. A member's packet may replace all
-            // of these, and that of an unknown peer only one.
+            // New members may replace those that died or left. A member's packet may replace all of
+            // these, and an unknown peer's packet only one.
             let reapable = env.protocol.reapable_count();
             table_has_room |= reapable > 0;
             match sender(env) {
@@ -244,8 +248,9 @@ impl Admission {
         }
     }
 
-    /// Decides about each update of a packet, and then about its new members together. There is
-    /// `room` for that many of them, and with `can_replace_one` for one more.
+    /// Removes the updates that are rejected or ignored one by one, and then lets `admit_merge`
+    /// decide about the new members together. The packet may add `room` members, and with
+    /// `can_replace_one` one more.
     fn decide_each(
         &mut self,
         env: &mut Env,
@@ -305,9 +310,12 @@ impl Admission {
         env.counters.joins_refused += 1;
     }
 
-    /// Removes requests for all members if their sender is not a member after this packet. An
-    /// answer would complete the sender's join. `has_pending` is true if the packet names addresses
-    /// that are being validated, because one of them may be the sender's.
+    /// Removes the requests for all members, unless their sender is or may become a member. An
+    /// answer would complete its join. Requests under a second name are always removed. Counts the
+    /// removed ones, and notes a rejected sender for [`has_rejected`](Self::has_rejected).
+    ///
+    /// Call it after the rejected updates are removed. `has_pending` is true if the packet names
+    /// addresses that are being validated, because one of them may be the sender's.
     fn remove_sync_requests(
         &mut self,
         env: &mut Env,
@@ -317,20 +325,21 @@ impl Admission {
         let Some(requester) = self.sync_requester.take() else { return };
         let name = requester.name.as_str();
         let has_accepted_record = || all_updates(messages).any(|update| update.id == name);
-        let is_member = !requester.is_rejected
+        let may_join = !requester.is_rejected
             && (has_pending || self.accepts(env, name) || has_accepted_record());
         let before = messages.len();
         messages.retain(|message| {
             let MessageRef::SyncRequest { from } = message else { return true };
-            is_member && from == name
+            may_join && from == name
         });
         env.counters.joins_refused += (before - messages.len()) as u64;
-        if messages.len() < before && !is_member {
+        if messages.len() < before && !may_join {
             self.rejected_requester = Some(requester.name);
         }
     }
 
-    /// Decides about one update. `has_place` is true if it can add a member.
+    /// Decides about one update. `has_place` is true if the table has room for a new member. If a
+    /// new or changed member passes all checks, an earlier veto against it is removed.
     fn decide(
         &mut self,
         env: &Env,
@@ -359,6 +368,7 @@ impl Admission {
                 return UpdateDecision::Reject(Rejection::Clock);
             }
             None if !has_place => return UpdateDecision::Reject(Rejection::Full),
+            // The member is new or has changed, so the program decides.
             _ => {}
         }
         if let Some(admit) = &mut self.admit {
@@ -374,7 +384,8 @@ impl Admission {
         if known.is_some() { UpdateDecision::Keep } else { UpdateDecision::Add }
     }
 
-    /// Asks the embedding program about all new members in a packet. Accepts all of them or none.
+    /// Asks `admit_merge` about all new members in a packet. If it rejects them, removes all their
+    /// updates, and notes the first of them in `rejected_merge`.
     fn decide_merge(&mut self, env: &mut Env, from: SocketAddr, messages: &mut Messages<'_>) {
         let Some(admit_merge) = &mut self.admit_merge else { return };
         let is_new = |update: &UpdateRef<'_>| env.protocol.held_record(update.id).is_none();
@@ -397,7 +408,7 @@ impl Admission {
     }
 
     /// Reaps members that died or left, if the table has no free place for each new member in a
-    /// packet.
+    /// packet. Before it reaps, it removes the updates that a tombstone overrides.
     pub(super) fn make_room(&self, env: &mut Env, messages: &mut Messages<'_>) {
         // This repeats, because the packet may revive a reaped member, which needs a place too.
         loop {
@@ -415,13 +426,14 @@ impl Admission {
                 return;
             }
             let missing = new.len() - free;
-            // A tombstone that is reaped here could no longer override these updates.
+            // Without their tombstones, these outdated updates would revive the members.
             messages.retain_updates(|update| !is_overridden(env, update));
             env.actions.extend(env.protocol.reap_oldest(missing));
         }
     }
 
-    /// Notes with which member this node compares views, before each message of the exchange.
+    /// Notes with which member this node compares views. Call it for each `Digest` and `Delta` that
+    /// this node sends.
     pub(crate) fn note_exchange(
         &mut self,
         env: &Env,
@@ -431,7 +443,7 @@ impl Admission {
     ) {
         let starts_exchange = match message {
             MessageRef::Digest { digest: Digest::View { .. } } => true,
-            // A datagram with buckets answers a view hash.
+            // Buckets by stream start an exchange. By datagram, they only answer a view hash.
             MessageRef::Digest { digest: Digest::Buckets { .. } } => by_stream,
             _ => false,
         };

@@ -10,7 +10,8 @@ use crate::access::{Held, Newcomer};
 use crate::guard::rules::is_forced_leave;
 use crate::panics::catch;
 
-/// Returns true if an update changes a member's address or metadata.
+/// Returns true if an update changes a member's address or metadata. An outdated update changes
+/// nothing, and the metadata of a forced leave is only a mark.
 pub(super) fn has_changes(member: &MemberRecord, update: &UpdateRef<'_>) -> bool {
     if update.incarnation < member.incarnation || is_forced_leave(update) {
         return false;
@@ -26,7 +27,7 @@ fn is_same(metadata: MetadataRef<'_>, known: &Metadata) -> bool {
     if entries().any(|(key, value)| known.get(key) != Some(value)) {
         return false;
     }
-    // A peer can send a key twice.
+    // Equal counts show that no key was removed. A set counts, as a peer can send a key twice.
     let keys: HashSet<&str> = entries().map(|(key, _)| key).collect();
     known.iter().filter(|(key, _)| is_user_key(key)).count() == keys.len()
 }
@@ -43,7 +44,7 @@ pub(super) fn metadata<'a>(
     }
 }
 
-/// Returns the question to the embedding program, or `None` if the address is unknown.
+/// Describes the member in an update for the embedding program. `None` if its address is unknown.
 pub(super) fn newcomer<'a>(
     update: &UpdateRef<'a>,
     known: Option<&'a Member>,

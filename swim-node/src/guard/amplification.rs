@@ -54,7 +54,7 @@ impl AnswerBudget {
         true
     }
 
-    /// Notes the message of the datagram that is handled next.
+    /// Notes the sender if the next message to handle is a ping, for `is_piggyback`.
     pub(crate) fn start_message(&mut self, message: MessageRef<'_>) {
         self.pinger = None;
         if let MessageRef::Ping { from, .. } = message {

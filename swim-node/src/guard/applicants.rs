@@ -34,7 +34,7 @@ struct Applicant {
 pub(super) struct Applicants(VecDeque<Applicant>);
 
 impl Applicants {
-    /// Notes that the agent `name` has answered at `source`.
+    /// Notes that the agent `name` has answered at `source`. It replaces another agent there.
     pub(super) fn insert(&mut self, source: SocketAddr, name: MemberId, now: Instant) {
         // A second question must neither drop the messages nor prolong their wait.
         if self.name_at(source, now) == Some(&name) {
@@ -63,7 +63,7 @@ impl Applicants {
         self.at(source).map(|it| &it.name)
     }
 
-    /// Returns true if this node has yet to ask the peer at `source` for its record.
+    /// Marks the peer at `source` as asked for its record. Returns true only the first time.
     pub(super) fn take_question(&mut self, source: SocketAddr) -> bool {
         let Some(applicant) = self.at(source) else { return false };
         let is_first = !applicant.is_asked;

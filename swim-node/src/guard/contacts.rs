@@ -63,7 +63,7 @@ impl Contacts {
         &mut entry.into_mut().1
     }
 
-    /// Returns whether the rate limit of a member allows one more datagram.
+    /// Counts a datagram against the rate limit of a member. Returns false if it exceeds the limit.
     pub(crate) fn take_datagram(&mut self, from: &SocketAddr, rate: Rate, now: Instant) -> bool {
         self.entry(from).bucket.take(rate, now)
     }
@@ -86,7 +86,8 @@ impl Contacts {
     /// Records that a stream worked, or why it failed.
     pub(crate) fn record_stream(&mut self, to: SocketAddr, mut stream: LastStream) {
         let last = &mut self.entry(&to).last_stream;
-        // If no outage explains the last failure, none explains a further one.
+        // An earlier failure that no outage explains may show a firewall. So the new result takes
+        // over its state, and the end of an outage does not remove it.
         if let Some(unexplained) =
             last.as_ref().filter(|it| it.failure.is_some() && !it.is_in_outage)
         {
@@ -96,7 +97,7 @@ impl Contacts {
         *last = Some(Box::new(stream));
     }
 
-    /// Removes a failure that was recorded before the member at this address restarted.
+    /// Removes the result of the latest stream to an address, if that is a failure.
     pub(crate) fn forget_failure(&mut self, address: &SocketAddr) {
         if let Some(contact) = self.get_mut(address) {
             contact.last_stream.take_if(|it| it.failure.is_some());
@@ -104,12 +105,13 @@ impl Contacts {
     }
 
     /// Blames a failed stream on an outage that has just ended, because the stream may have failed
-    /// before anybody noticed the outage. `None` is an outage of this node, and takes O(n).
+    /// before anybody noticed the outage. `address` is the member that is back. `None` stands for
+    /// this node, and so concerns all addresses: O(n).
     pub(crate) fn handle_return(&mut self, address: Option<SocketAddr>, now: Instant) {
         let explain = |contact: &mut AddressContact| {
             if let Some(last) = &mut contact.last_stream {
-                // The outage explains a failure if no datagram has arrived between that and the
-                // return.
+                // The outage explains a failure if no datagram has arrived since. Datagrams within
+                // the last `RETURN_TIME` do not count, because they belong to the return.
                 let was_silent = last.next_datagram.is_none_or(|at| now - at < RETURN_TIME);
                 last.is_in_outage |= was_silent;
             }

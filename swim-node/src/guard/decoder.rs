@@ -112,6 +112,7 @@ impl Decoder {
         Ok(())
     }
 
+    /// Counts a packet that cannot be decoded. Logs it if it is QUIC, or needs a missing keyring.
     #[cold]
     fn report(&mut self, env: &mut Env, from: SocketAddr, text: Plaintext<'_>, why: &DecodeError) {
         if begins_quic(text.packet) {
@@ -130,8 +131,9 @@ impl Decoder {
         }
     }
 
-    /// Logs once per host why its requests are refused. They usually come from agents that try to
-    /// join.
+    /// Logs why a request of another cluster or version, or one in plaintext, is refused. Such
+    /// requests usually come from agents that try to join. Each host gets a limited number of
+    /// lines.
     pub(crate) fn log_refused_request(&mut self, env: &Env, from: SocketAddr, why: &PacketError) {
         if why.is_refusal() && self.refused_hosts.take_line(from.ip(), env.now) {
             log!(WARN, %from, "join refused: {why}");

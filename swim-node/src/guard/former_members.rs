@@ -36,7 +36,8 @@ pub(crate) struct DelayedSends {
 }
 
 impl DelayedSends {
-    /// Delays a message instead of an older one of the same kind.
+    /// Delays a message, which replaces an older one of its kind to the same address. Drops the
+    /// outdated addresses, and the oldest one if there are too many.
     pub(super) fn delay(
         &mut self,
         to: SocketAddr,
@@ -64,8 +65,9 @@ impl DelayedSends {
         self.delayed.remove(position)
     }
 
-    /// Handles the answer of the agent `name` at an address, and whether it `was_there` as a
-    /// member. Returns the messages to send now, or `None` if none were delayed.
+    /// Takes the delayed messages for `at`, where the agent `name` has answered. If that agent
+    /// `was_there` as a member, returns them for sending. Otherwise it logs the agent, and returns
+    /// an empty list. Returns `None` if no messages were delayed.
     pub(super) fn release(
         &mut self,
         at: SocketAddr,

@@ -23,11 +23,11 @@ impl Hosts {
         self.lock().search(|host| host.cmp(&ip)).is_ok()
     }
 
-    /// Returns true if another live member has an address of the same [`source`]. O(log n).
+    /// Returns true if another live member has this IPv4 address, or is in this IPv6 /64. O(log n).
     pub(crate) fn has_member_near(&self, ip: IpAddr) -> bool {
         let network = source(ip);
         let hosts = self.lock();
-        // A source is named by the first address of its network.
+        // `network` is the lowest address of its range, so a member in it is the next in the list.
         let first = hosts.get(hosts.partition_point(|host| *host < network));
         first.is_some_and(|host| source(*host) == network)
     }

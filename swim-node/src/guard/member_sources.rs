@@ -50,6 +50,8 @@ impl MemberSources {
     }
 
     /// Returns the advertised address of the live member that sends from this other address.
+    /// Returns `None` if a live member advertises `source` by now, or the transport has another
+    /// peer there.
     pub(super) fn advertised(&self, env: &Env, source: &SocketAddr) -> Option<SocketAddr> {
         let name = self.member(source)?.as_str();
         if env.is_validated(source) || env.location(name, *source) == Location::Contradicted {
@@ -58,7 +60,8 @@ impl MemberSources {
         env.live_address(name)
     }
 
-    /// Notes that a member has answered at an address.
+    /// Adds `source` as another address of the member `name`, unless a live member advertises it.
+    /// Call it after that member has answered there.
     pub(super) fn add_answer(&mut self, env: &Env, source: SocketAddr, name: &str) {
         if !env.is_validated(&source) {
             self.add(source, &name.into(), env.protocol.held_count(), |it| {
@@ -84,7 +87,8 @@ impl MemberSources {
         self.by_member.get(name).is_some_and(|sources| sources.iter().any(|it| it.ip() == host))
     }
 
-    /// Adds a source address of a member. `known` is the number of known members. O(1) amortized.
+    /// Adds a source address of a member, and takes it from any other member. The member's oldest
+    /// address makes room. `known` is the number of known members. O(1) amortized.
     fn add(
         &mut self,
         from: SocketAddr,
@@ -159,7 +163,7 @@ impl MemberSources {
         })
     }
 
-    /// Returns the messages from this address that still wait.
+    /// Removes and returns the waiting messages from this address. Drops all expired messages.
     pub(crate) fn take_waiting(&mut self, from: &SocketAddr, now: Instant) -> Vec<GossipMessage> {
         let mut taken = Vec::new();
         for waiting in std::mem::take(&mut self.waiting) {

@@ -63,7 +63,7 @@ struct Check {
 }
 
 impl Check {
-    /// Returns the result so far. If the stream brings none in time, a weak answer decides.
+    /// Returns the result so far. If the stream brings none in time, `has_weak_answer` decides.
     fn presence(&self, now: Instant) -> Presence {
         let is_late = now.duration_since(self.started) >= self.timeout;
         match self.presence {
@@ -92,8 +92,11 @@ pub(crate) struct Namesakes {
 }
 
 impl Namesakes {
-    /// Removes the updates with which a newcomer would replace a member, and its join request.
-    /// Gossip of members is not checked, because the first of them has done that.
+    /// Removes the updates with which a newcomer would replace a member, unless that member is
+    /// known to be absent. Starts the checks for that. Also removes such a newcomer's leave and its
+    /// join request, and keeps the answer to the request in `refusal`.
+    ///
+    /// Gossip of members is not checked, because the member that the newcomer reached has done so.
     pub(crate) fn remove_newcomers(
         &mut self,
         env: &mut Env,
@@ -113,7 +116,7 @@ impl Namesakes {
         messages.retain_updates(|update| {
             let is_joining = requester.as_ref().is_some_and(|name| name.as_str() == update.id);
             if update.state == MemberState::Left {
-                return !self.is_refused(env, update.id, packet.source);
+                return !self.has_newcomer_at(env, update.id, packet.source);
             }
             // A seed passes on the records of other members, as gossip does.
             if is_answer && update.address != Some(packet.from) {
@@ -145,9 +148,9 @@ impl Namesakes {
         }
     }
 
-    /// Returns true if this node has refused a newcomer with this name on the host of `source`. A
-    /// leave from there is that of the newcomer, and must not remove the member.
-    fn is_refused(&self, env: &Env, name: &str, source: SocketAddr) -> bool {
+    /// Returns true if a newcomer with this name on the host of `source` is refused, or still being
+    /// checked. A leave from there is the newcomer's leave, and must not remove the member.
+    fn has_newcomer_at(&self, env: &Env, name: &str, source: SocketAddr) -> bool {
         if name == env.own_name() {
             return self.own_reported.is_some_and(|(newcomer, _)| newcomer.ip() == source.ip());
         }
@@ -164,7 +167,8 @@ impl Namesakes {
 
     /// Handles an update that places a new process with a live member's name at another address.
     /// Returns whether the member still runs at its old one, and starts a check if that is not
-    /// known. Returns `Absent` for any other update, so that the update is accepted.
+    /// known. A newcomer with this node's own name is reported instead. Returns `Absent` for any
+    /// other update, so that the update is accepted.
     fn presence_of_namesake(
         &mut self,
         env: &mut Env,
@@ -175,6 +179,7 @@ impl Namesakes {
         let (Some(newcomer), Some(known)) = (update.address, env.protocol.record(update.id)) else {
             return Presence::Absent;
         };
+        // A higher incarnation without a restart shows that the member itself has moved.
         let is_same_run = update.incarnation > known.incarnation
             && !has_restarted(known.incarnation, update.incarnation);
         // The protocol ignores a lower incarnation, but a joining node would override the record.
@@ -212,7 +217,8 @@ impl Namesakes {
         Presence::Unknown
     }
 
-    /// Reports a newcomer with this node's own name, at most once in [`ANSWER_VALIDITY`].
+    /// Reports a newcomer with this node's own name, at most once in [`ANSWER_VALIDITY`]. Always
+    /// returns `Present`, because the member with that name is this node.
     fn report_own_name(&mut self, env: &mut Env, newcomer: SocketAddr) -> Presence {
         if self.own_reported.is_none_or(|(_, at)| env.now.duration_since(at) >= ANSWER_VALIDITY) {
             self.own_reported = Some((newcomer, env.now));
@@ -222,8 +228,9 @@ impl Namesakes {
         Presence::Present
     }
 
-    /// Handles a packet on a stream to `from`, which may answer a check. The member is present only
-    /// if the agent there has its name, and lists itself as alive at that address.
+    /// Handles a packet on a stream to `from`, which may answer a check. If the agent there has the
+    /// member's name, and lists itself as alive at that address, the member is present, and the
+    /// name conflict is reported. After any other answer, the member is absent.
     pub(crate) fn handle_answer(&mut self, env: &mut Env, from: SocketAddr, answer: &Messages<'_>) {
         let Some(check) = self.checks.get_mut(&from) else { return };
         let is_ack = |kind: &_| matches!(kind, Kind::Ack(Seq::Namesake, _));
@@ -247,14 +254,14 @@ impl Namesakes {
         }
     }
 
-    /// Handles a refused connection.
+    /// Marks the checked member at `from` as absent. Call it after a connection there was refused.
     pub(crate) fn handle_refusal(&mut self, from: SocketAddr) {
         if let Some(check) = self.checks.get_mut(&from) {
             check.presence = Presence::Absent;
         }
     }
 
-    /// Forgets that a member was absent, because it has returned to this address.
+    /// Removes the check of an address, because a member has joined or restarted there.
     pub(crate) fn forget(&mut self, address: &SocketAddr) {
         self.checks.remove(address);
     }
@@ -270,7 +277,8 @@ impl Namesakes {
 fn is_from_member(env: &Env, packet: &Packet, messages: &Messages<'_>, is_join: bool) -> bool {
     match packet.via {
         Via::Datagram => matches!(packet.origin, Origin::Validated),
-        // A clone's datagram has the member's name, and counts as sent by that member.
+        // A clone's datagram has the member's name, and so seems to come from that member. An
+        // update about its own sender therefore does not count as a member's gossip.
         Via::ValidatedAddress => {
             let is_sender = |it: UpdateRef<'_>| env.live_address(it.id) == Some(packet.from);
             matches!(packet.origin, Origin::Validated) && !all_updates(messages).any(is_sender)
@@ -281,8 +289,9 @@ fn is_from_member(env: &Env, packet: &Packet, messages: &Messages<'_>, is_join: 
     }
 }
 
-/// Asks the agent at an address for its name, and for its record of a member: every release answers
-/// an outdated update with the current record. Returns false if no stream is free.
+/// Asks the agent at an address for its name, by datagram and by stream. The stream also asks for
+/// its record of the member `name`: every release answers an outdated update with the current
+/// record. Returns false if no stream is free.
 fn ask(outbox: &mut Outbox, name: &str, address: SocketAddr) -> bool {
     let (id, state) = (name.into(), MemberState::Alive);
     let outdated = MemberUpdate { id, state, incarnation: 0, address: None, metadata: None };

@@ -20,7 +20,7 @@ use crate::guard::challenge::address::{HoldResult, PendingUpdate, Reporter, Vali
 use crate::guard::challenge::{Challenges, cookie};
 use crate::guard::packet::{Packet, Via};
 use crate::guard::rate_limit::{Bucket, Rate};
-use crate::guard::scope::is_known;
+use crate::guard::scope::is_redundant;
 use crate::guard::unreached_members::UnreachedMembers;
 use crate::join::own_address::is_host_address;
 use crate::outbox::Outbox;
@@ -55,7 +55,8 @@ impl NewAddresses {
     }
 
     /// Takes the updates that name unvalidated addresses out of a packet, and opens a challenge for
-    /// each address. Returns the updates that wait for an unknown sender to be identified instead.
+    /// each address. An update is dropped if its address cannot be pinged now. Returns the updates
+    /// that must wait for an unknown sender to be identified instead.
     pub(super) fn hold_back(
         &mut self,
         env: &mut Env,
@@ -67,8 +68,7 @@ impl NewAddresses {
         let sender = SenderTrust::of(env, packet);
         let SenderTrust { from, by_stream, reporter, .. } = sender;
         let now = env.now;
-        // Updates can name any address, even if the source is validated. So the pings to these
-        // addresses have at most three times the bytes of a datagram.
+        // The bytes of the pings are limited, because even a validated source can name any address.
         let mut own_budget = match packet.via {
             Via::Datagram => MAX_AMPLIFICATION * packet.len,
             _ => PINGS_PER_STREAM * self.validation.min_ping_len(),
@@ -111,7 +111,9 @@ impl NewAddresses {
         from_unknown
     }
 
-    /// Takes the step that is due for the address `to`. Returns true if it was a ping by datagram.
+    /// Takes the due step in the validation of the address `to`: a ping by datagram, then a ping by
+    /// stream, then the rejection of the waiting updates. Rejected updates that a member has sent
+    /// are kept for `request_unreached`. Returns true if the step was a ping by datagram.
     pub(super) fn advance(
         &mut self,
         env: &mut Env,
@@ -149,6 +151,7 @@ impl NewAddresses {
                     if env.unlisted.has_left(update.id, update.incarnation) {
                         continue;
                     }
+                    // The line is logged only if the member is still not known at this address.
                     if pending.can_be_logged() && new_address(&env.protocol, &update).is_some() {
                         admission.log_unanswered(update.id, to, pending.from, now);
                     }
@@ -162,8 +165,8 @@ impl NewAddresses {
         false
     }
 
-    /// Requests a full sync from a member that reported an unreached one, if a request is due. One
-    /// sync brings all members, so one request is enough.
+    /// If a request is due, asks one member that reported a still missing member for a full sync,
+    /// and starts the pause. The other reports are dropped, because one sync brings all members.
     pub(super) fn request_unreached(&mut self, env: &Env, outbox: &mut Outbox) {
         let Some(updates) = self.unreached.take_due(env.now) else { return };
         for PendingUpdate { from: reporter, update, .. } in &updates {
@@ -244,6 +247,8 @@ impl SenderTrust {
     }
 
     /// Decides whether the address in an update can be used at once, or what has to come first.
+    /// Notes in `admission` that the member is pending if its address is not trusted. May replace
+    /// the address of a dead or left member by the known one.
     #[inline]
     fn decide(
         &self,
@@ -253,14 +258,15 @@ impl SenderTrust {
         update: &mut UpdateRef<'_>,
     ) -> Decision {
         let is_own = self.is_about_sender(env, update);
-        // After a pause of this node, a stream may be old. Its sender may have ended since, so its
-        // own record must not confirm that it is alive.
+        // After a pause of this node, a stream may be old, and its sender may have ended since. So
+        // the sender's unchanged record is dropped, or it would confirm that the sender is alive.
         let may_have_waited = env.time < env.stale_until;
-        if is_own && may_have_waited && is_known(env, update) {
+        if is_own && may_have_waited && is_redundant(env, update) {
             return Decision::Drop;
         }
         // A process that may have ended must answer a ping, whichever peer reports it.
         let must_answer = may_have_ended(env, update, self.is_fresh, is_own);
+        // The addresses in an answer count as validated, because this node has opened the stream.
         if self.is_answer && !must_answer {
             return Decision::Keep;
         }
@@ -268,8 +274,8 @@ impl SenderTrust {
         let address = if must_answer { update.address } else { new_address(&env.protocol, update) };
         let Some(address) = address else { return Decision::Keep };
 
-        // A member's stream may report any address, and another stream that of its sender. A
-        // suspect answers no ping, so the address that it had before this node's restart counts.
+        // A member's stream may report any address, and any other stream only its sender's address.
+        // A suspect answers no ping, so its stored address from before this node's restart counts.
         let is_stored_suspect = self.reporter == Reporter::Member
             && update.state == MemberState::Suspect
             && env.unlisted.unseen_address(update.id) == Some(address);
@@ -313,9 +319,9 @@ impl SenderTrust {
 /// A packet that `is_fresh` has not waited. An update that `is_own` comes from the member's host.
 fn may_have_ended(env: &Env, update: &UpdateRef<'_>, is_fresh: bool, is_own: bool) -> bool {
     let is_stale = env.time < env.stale_until && !is_fresh;
-    let is_doubtful = is_stale
-        || env.unlisted.has_left(update.id, update.incarnation)
-        || (!is_own && env.unlisted.has_just_died(update.id, update.incarnation));
+    let has_left = || env.unlisted.has_left(update.id, update.incarnation);
+    let has_died = || !is_own && env.unlisted.has_just_died(update.id, update.incarnation);
+    let is_doubtful = is_stale || has_left() || has_died();
     if !is_doubtful || !update.state.is_live() {
         return false;
     }
@@ -326,8 +332,8 @@ fn may_have_ended(env: &Env, update: &UpdateRef<'_>, is_fresh: bool, is_own: boo
     }
 }
 
-/// Returns the address at which an update would place a member, if this node does not know the
-/// member there. Returns `None` if the protocol would ignore the update.
+/// Returns the address at which an update may place a live member, if this node does not know the
+/// member there. Returns `None` if the protocol is sure to keep the known address.
 fn new_address(protocol: &GossipProtocol, update: &UpdateRef<'_>) -> Option<SocketAddr> {
     let address = update.address?;
     if !update.state.is_live() {
@@ -337,13 +343,13 @@ fn new_address(protocol: &GossipProtocol, update: &UpdateRef<'_>) -> Option<Sock
     if known.address == address || update.id == protocol.local_record().id.as_str() {
         return None;
     }
-    let is_applied = match update.incarnation.cmp(&known.incarnation) {
+    let may_be_applied = match update.incarnation.cmp(&known.incarnation) {
         Ordering::Greater => true,
-        // In a name conflict, the greater address stays.
+        // This is a name conflict. The protocol settles it, and may choose either address.
         Ordering::Equal => update.state == MemberState::Alive && known.state.is_live(),
         Ordering::Less => false,
     };
-    if is_applied { Some(address) } else { None }
+    if may_be_applied { Some(address) } else { None }
 }
 
 /// Replaces the address in an update about a dead or left member by the one that this node knows.

@@ -73,7 +73,7 @@ impl Bucket {
         has_token
     }
 
-    /// Returns the token that was taken last.
+    /// Puts back the token that was taken last.
     pub(crate) fn put_back(&mut self, rate: Rate) {
         self.0 = self.0.and_then(|next| next.checked_sub(rate.each));
     }

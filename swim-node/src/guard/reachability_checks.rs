@@ -123,7 +123,7 @@ fn ping_result(
     PingResult::Pending
 }
 
-/// Takes the step of a check that is due. Returns the time of the next one.
+/// Sends the ping of a check, if one is due. Returns the time of the next step, if there is one.
 pub(super) fn advance(
     env: &Env,
     outbox: &mut Outbox,
@@ -136,7 +136,8 @@ pub(super) fn advance(
     if let Some(number) = number {
         let ping = cookie::ping_to(node, cookie);
         outbox.send(address, ping);
-        // The first ping was not answered, so a stream is tried too, but to no third party.
+        // The first ping was not answered, so the second one also goes by stream. To spare third
+        // parties, the address must be on the asking host, or the node must be known there.
         let member = env.protocol.record(node.as_str());
         let is_known = member.is_some_and(|it| it.address == address);
         if number == 2 && (is_known || check.is_to_asking_host) {

@@ -36,7 +36,8 @@ impl RelayedAcks {
     /// Asks for the signature of the target, if `message` asks a relay to ping it.
     pub(crate) fn request(&self, outbox: &mut Outbox, relay: SocketAddr, message: MessageRef<'_>) {
         let MessageRef::PingReq { seq, from, target } = message else { return };
-        // All members send an inquiry, and each request for a signature would reach the suspect.
+        // An inquiry asks the relay only for the result of its own pings, and gets no request for a
+        // signature. All members send one, and each request would reach the suspect.
         let is_inquiry = Seq::inquired(seq).is_some();
         // While a cluster changes its transport, only one side may be authenticated. So the request
         // depends on whether this node proves its names, and not on whether the relay does.
@@ -53,8 +54,9 @@ impl RelayedAcks {
         self.limits.take(from, now)
     }
 
-    /// Handles the signature under an ack, or the request for it. The peer sends from `source` and
-    /// advertises `address`. Returns the ack if this node has asked for it.
+    /// Handles the signature under an ack, or the request for it. A relay forwards either, and the
+    /// target signs a request. The node that has asked gets the ack as the result, if the signature
+    /// is valid. The peer sends from `source` and advertises `address`.
     pub(super) fn handle(
         &self,
         env: &Env,
@@ -68,6 +70,7 @@ impl RelayedAcks {
         };
         let statement = Statement::RelayedAck { seq, nonce, from: from.as_str(), to: to.as_str() };
         let is_request = received.signature.is_empty();
+        // The ack goes `from` the target `to` the node that asks. A request goes the other way.
         let (author, receiver) = if is_request { (to, from) } else { (from, to) };
         if receiver.as_str() != env.own_name() {
             // This node is the relay. It forwards only what comes from the author, so that nothing

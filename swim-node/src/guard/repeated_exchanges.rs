@@ -75,8 +75,9 @@ impl RejectedDifferences {
         self.was_full = !has_room;
     }
 
-    /// Removes digests from a packet if the views differ only in rejected members. `own` is the
-    /// hash of this node's view. Returns how many were removed.
+    /// Removes digests from a packet if the views differ only in rejected members, and returns how
+    /// many. If the partner's digest stays, its difference is noted until the exchange ends. `own`
+    /// is the hash of this node's view.
     pub(crate) fn remove_known(
         &mut self,
         messages: &mut Messages<'_>,
@@ -110,13 +111,14 @@ impl RejectedDifferences {
         before - messages.len()
     }
 
-    /// Handles an answer of the partner with differences of which some were accepted.
+    /// Ends the exchange, and remembers nothing. Call it if an update of the partner was accepted.
     pub(crate) fn handle_accepted(&mut self) {
         self.partner = None;
     }
 
-    /// Handles an answer of the partner that requested nothing, and whose differences were all
-    /// rejected. `pending` has the members whose addresses are still being validated.
+    /// Ends the exchange, and remembers its difference. Call it if the partner requested nothing,
+    /// and none of its updates was accepted. If the addresses of `pending` members are still being
+    /// validated, the difference waits for their rejection, or is dropped if they are too many.
     pub(crate) fn handle_rejected(&mut self, pending: HashSet<MemberId>, now: Instant) {
         let Some(Partner { difference: Some(difference), .. }) = self.partner.take() else {
             return;
@@ -128,7 +130,7 @@ impl RejectedDifferences {
         }
     }
 
-    /// Handles the rejection of a member, in any packet.
+    /// Takes a rejected member off the pending difference, which is remembered once none is left.
     pub(crate) fn handle_rejected_member(&mut self, name: &str, now: Instant) {
         let Some((difference, members)) = &mut self.pending else { return };
         members.remove(&MemberId::from(name));

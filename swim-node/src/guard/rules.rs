@@ -157,7 +157,7 @@ pub(crate) fn is_urgent(message: MessageRef<'_>) -> bool {
         || updates(message).any(|update| update.state == MemberState::Left)
 }
 
-/// Returns true for a forced leave. Its metadata is only the mark.
+/// Returns true for the update of a `force-leave`. Its metadata has only a key that marks it.
 pub(crate) fn is_forced_leave(update: &UpdateRef<'_>) -> bool {
     update.state == MemberState::Left
         && update.metadata.is_some_and(|metadata| {

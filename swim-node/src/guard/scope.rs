@@ -57,7 +57,7 @@ enum Permission {
     Withheld,
 }
 
-/// Do not write `_ =>` here, so that a new kind needs a decision.
+/// Returns the treatment of a kind. Do not write `_ =>` here, so that a new kind needs a decision.
 fn permission(message: MessageRef<'_>) -> Permission {
     use MessageRef as M;
     match message {
@@ -83,8 +83,9 @@ fn permission(message: MessageRef<'_>) -> Permission {
 
 impl Guard {
     /// Splits the packet of a peer that this node may reject: some messages are handled now, and
-    /// the rest waits for the peer's admission. Returns `None` if all may be handled now. It must
-    /// precede the checks of updates, which ping addresses and reap members.
+    /// the rest waits for the peer's admission. The rest of a datagram is stored here, and the rest
+    /// of a stream is returned. Returns `None` if all may be handled now. Call it before the checks
+    /// of updates, which ping addresses and reap members.
     pub(crate) fn restrict(
         &mut self,
         env: &mut Env,
@@ -125,8 +126,9 @@ impl Guard {
         Some(Restricted { permitted, rest })
     }
 
-    /// Returns the name in the record that a peer has sent about itself, if there is one. Removes
-    /// all updates of the packet if the peer asks to join, and the embedding program rejects it.
+    /// Returns the name in the record that a peer has sent about itself, if there is one. Notes the
+    /// peer's host in `former_hosts`. Removes all updates of the packet if the peer asks to join,
+    /// and the embedding program rejects it.
     fn check_sender_record(
         &mut self,
         env: &mut Env,
@@ -136,8 +138,8 @@ impl Guard {
     ) -> Option<MemberId> {
         let record = all_updates(messages).find(|it| is_own_record(env, packet, peer, it))?;
         let name = MemberId::from(record.id);
-        // Later streams of this peer may have no name. Its host identifies them, unless the packet
-        // has come through a proxy.
+        // Later streams of this peer may have no name, so its host is noted to recognize them. If
+        // the record has another address than the source, the source may be a proxy of members.
         if peer.is_identified && record.address.is_some_and(|at| is_source(packet, at)) {
             self.former_hosts.insert(packet.source.ip());
         }
@@ -150,7 +152,8 @@ impl Guard {
     }
 
     /// Finds the sender of a packet, by the table at the top of this file. Returns `None` if the
-    /// packet needs no restriction, because its sender is accepted or may be a member.
+    /// packet needs no restriction, because its sender is accepted or may be a member. A live
+    /// member's request also removes its host from `former_hosts`.
     fn unaccepted_sender(
         &mut self,
         env: &Env,
@@ -176,6 +179,7 @@ impl Guard {
             }
             Via::Request => {
                 let name = messages.iter().find_map(stream_opener);
+                // A live member connects from this host, so its nameless streams must pass again.
                 if name.is_some_and(|name| env.is_live(name)) {
                     self.former_hosts.remove(source.ip());
                 }
@@ -206,7 +210,8 @@ impl Guard {
         (!is_accepted).then_some(Peer { name, is_identified })
     }
 
-    /// Keeps the messages of a datagram until an agent answers at its source.
+    /// Keeps the messages of a datagram, within the quota, until an agent answers at its source.
+    /// The messages of any other packet are dropped.
     fn await_identification(&mut self, env: &mut Env, packet: &Packet, all: Vec<GossipMessage>) {
         if packet.via != Via::Datagram {
             return;
@@ -218,7 +223,8 @@ impl Guard {
         }
     }
 
-    /// Counts a message that waits, because it is not counted when it is handled.
+    /// Counts a datagram's message against the quota of unvalidated addresses before it waits,
+    /// because it is not counted later. Returns false if it exceeds the quota, and must be dropped.
     fn take_quota(&mut self, env: &mut Env, packet: &Packet, message: &GossipMessage) -> bool {
         let has_quota =
             packet.via != Via::Datagram || self.unvalidated_quota.take(message.into(), env.now);
@@ -228,6 +234,7 @@ impl Guard {
 
     /// Stores the messages of a peer that may yet be admitted, and asks for its record if the
     /// packet lacks that. A stream cannot wait, so its messages are returned to the caller instead.
+    /// Drops the messages if this node is sure to reject the peer.
     fn withhold(
         &mut self,
         env: &mut Env,
@@ -242,6 +249,7 @@ impl Guard {
         }
         let is_stream = matches!(packet.via, Via::Request | Via::Answer { .. });
         let needs_record = !has_record && !self.admission.vetoes.has(&name, env.now);
+        // Each stream gets the question, but the sender of datagrams gets it only once.
         if needs_record && (is_stream || self.applicants.take_question(packet.source)) {
             // The question is an outdated update. Every release answers it with the current record.
             let (id, state) = (name.clone(), MemberState::Alive);
@@ -260,7 +268,8 @@ impl Guard {
         None
     }
 
-    /// Returns the messages that have waited for a peer that is live now.
+    /// Takes the messages that have waited for a peer that is live now, with a packet to handle
+    /// them in. Also registers their source as an address of that member.
     #[inline]
     pub(crate) fn take_admitted(&mut self, env: &Env) -> Option<(Packet, Vec<GossipMessage>)> {
         let (source, name, messages) = self.applicants.take_live(env)?;
@@ -293,7 +302,8 @@ impl Guard {
         messages: &mut Messages<'_>,
     ) {
         let is_live = |it: &UpdateRef<'_>| it.state.is_live() && it.id != env.own_name();
-        if all_updates(messages).filter(is_live).any(|it| it.id == sender.as_str()) {
+        let has_sender = all_updates(messages).filter(is_live).any(|it| it.id == sender.as_str());
+        if has_sender {
             return;
         }
         let has_others = all_updates(messages).any(|it| is_live(&it));
@@ -311,8 +321,9 @@ impl Guard {
         });
     }
 
-    /// Handles the agent `name` that has answered a question, and lists it as an applicant if it
-    /// needs admission. Returns false if `step` would reconnect to an agent that this node rejects.
+    /// Returns false if `step` would reconnect to the agent `name`, although this node rejects it.
+    /// If `step` handles messages of an agent that needs admission, lists that agent as an
+    /// applicant.
     pub(super) fn note_identified(&mut self, env: &Env, name: &str, step: &Identified) -> bool {
         match step {
             Identified::Send(to, _) => return !self.admission.is_forbidden(env, name, to),
@@ -363,6 +374,7 @@ fn is_source(packet: &Packet, address: SocketAddr) -> bool {
     }
 }
 
+/// Returns true if an update is about the member `name`, and is no forced leave of it.
 fn is_about(name: &MemberId, update: &UpdateRef<'_>) -> bool {
     update.id == name.as_str() && !is_forced_leave(update)
 }
@@ -388,8 +400,9 @@ fn asks_for_own_record(env: &Env, update: &UpdateRef<'_>) -> bool {
         && update.incarnation < env.protocol.local_record().incarnation
 }
 
-/// Returns true if a gossiped update would change nothing, so that its sender does not matter.
-pub(super) fn is_known(env: &Env, update: &UpdateRef<'_>) -> bool {
+/// Returns true if an update only says that a live member is alive, with no newer incarnation and
+/// no other address.
+pub(super) fn is_redundant(env: &Env, update: &UpdateRef<'_>) -> bool {
     update.state == MemberState::Alive
         && env.protocol.record(update.id).is_some_and(|member| {
             member.state.is_live()
@@ -409,7 +422,8 @@ enum Handling {
     DropRest,
 }
 
-/// Returns the messages to handle now and the withheld ones, or `None` if all are permitted. A
+/// Returns the messages to handle now and the withheld ones, or `None` if all are permitted. Of a
+/// message that is not fully permitted, the permitted updates are copied into the first list. A
 /// former member that `may_return` may also start a comparison of views, whose first answer has
 /// only hashes.
 fn split(
@@ -439,7 +453,7 @@ fn split(
             Handling::Now
         } else if is_gossip {
             let has_new_updates =
-                updates(message).any(|it| !is_permitted(&it) && !is_known(env, &it));
+                updates(message).any(|it| !is_permitted(&it) && !is_redundant(env, &it));
             if has_new_updates { Handling::Withhold } else { Handling::DropRest }
         } else {
             // Some messages must not come by datagram. That is checked here, because a message

@@ -81,15 +81,15 @@ impl Shares {
         (network, source)
     }
 
-    /// Returns whether `heavy` would still have at least as many streams as `light` after it gave
-    /// one to `light`.
+    /// Returns whether `heavy` has at least two streams more than `light`, and so would not fall
+    /// behind by giving it one. Hosts of different networks are compared by their networks.
     fn can_give(&self, heavy: StreamHost, light: StreamHost) -> bool {
         let (heavy_network, heavy_source) = self.of(heavy);
         let (light_network, light_source) = self.of(light);
         if heavy.group() == light.group() {
-            heavy_source > light_source + 1
+            heavy_source >= light_source + 2
         } else {
-            heavy_network > light_network + 1
+            heavy_network >= light_network + 2
         }
     }
 }
@@ -175,7 +175,8 @@ impl<S, T> StreamQueue<S, T> {
     }
 
     /// Adds an accepted stream. Call [`serve`](Self::serve) next. Returns false, and closes the
-    /// stream, if it comes from outside of the allowed networks.
+    /// stream, if it comes from outside of the allowed networks. A stream above the rate limit of
+    /// an unknown peer is closed too, but the result is true.
     pub fn add(&mut self, stream: S, from: SocketAddr, now: Instant) -> bool {
         if !self.allowed.has(&from) {
             if self.log.take_line(from.ip(), now) {
@@ -232,7 +233,8 @@ impl<S, T> StreamQueue<S, T> {
         StreamHost { source, network, is_member }
     }
 
-    /// Closes the latest streams of the hosts with the most waiting ones, while too many wait.
+    /// Closes the latest streams of the hosts with the most waiting ones, while too many wait. In a
+    /// tie, an unknown peer loses its stream before a member.
     fn trim(&mut self) {
         while self.waiting.len() > self.max_waiting {
             let shares = Shares::count(self.waiting.iter().map(|stream| stream.host));
@@ -247,7 +249,8 @@ impl<S, T> StreamQueue<S, T> {
         }
     }
 
-    /// Returns the next stream to serve, if a slot is free or another host has to give one up.
+    /// Takes the next stream to serve out of the queue, if a slot is free or a served stream can be
+    /// closed for it. First closes the streams that have waited too long.
     fn next(&mut self, now: Instant) -> Option<(S, SocketAddr)> {
         while self.waiting.front().is_some_and(|first| now - first.since >= WAIT_TIMEOUT) {
             self.waiting.pop_front();
@@ -274,7 +277,7 @@ impl<S, T> StreamQueue<S, T> {
     }
 
     /// Finds the waiting stream whose host has the fewest served ones, among members or unknown
-    /// peers. Returns the host's share, the position in the queue and the host.
+    /// peers. Skips hosts at their limit. Returns the host's share, the position and the host.
     fn first_waiting(
         &self,
         is_member: bool,
@@ -295,18 +298,19 @@ impl<S, T> StreamQueue<S, T> {
     }
 
     fn has_free_slot(&self, is_member: bool) -> bool {
-        self.served.len() < MAX_SERVED && (is_member || !self.has_many_unknown())
+        self.served.len() < MAX_SERVED && (is_member || !self.has_max_unknown())
     }
 
-    fn has_many_unknown(&self) -> bool {
+    fn has_max_unknown(&self) -> bool {
         self.served.iter().filter(|stream| !stream.host.is_member).count() >= MAX_UNKNOWN
     }
 
     /// Closes the oldest stream of the host with the most served ones, unless `newcomer` would then
-    /// have more than that host. Returns whether a stream was closed.
+    /// have more than that host. A stream is safe during its first [`MIN_SERVICE`]. Returns whether
+    /// a stream was closed.
     fn close_served(&mut self, newcomer: StreamHost, shares: &Shares, now: Instant) -> bool {
         // Once unknown peers have used up their streams, they can only displace each other.
-        let spares_members = !newcomer.is_member && self.has_many_unknown();
+        let spares_members = !newcomer.is_member && self.has_max_unknown();
         let can_close = |stream: &ServedStream<T>| {
             let is_spared = spares_members && stream.host.is_member;
             now - stream.since >= MIN_SERVICE && !is_spared

@@ -47,6 +47,7 @@ impl Sender {
         Self { address, incarnation, digest: None, next_question: now, cookie: None }
     }
 
+    /// Returns true if the record is about the same process: it has neither moved nor restarted.
     fn is_run_of(&self, member: &MemberRecord) -> bool {
         self.address == member.address && !has_restarted(self.incarnation, member.incarnation)
     }
@@ -99,7 +100,9 @@ impl StreamSenders {
         sender.is_some_and(|it| it.is_run_of(member) && it.digest == Some(digest(ticket)))
     }
 
-    /// Asks a member for the digest of its ticket.
+    /// Asks a member for the digest of its ticket, at most once in [`PAUSE`]. The question also
+    /// goes by stream if the last one got no answer, or if only streams reach the member. The
+    /// stored digest is dropped if the member has moved or restarted.
     pub(super) fn ask(&mut self, env: &Env, outbox: &mut Outbox, member: &MemberRecord) {
         if self.senders.len() > 2 * env.protocol.held_count() + SLACK {
             self.senders.retain(|name, _| env.is_live(name.as_str()));

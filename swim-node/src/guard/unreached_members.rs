@@ -28,7 +28,8 @@ impl UnreachedMembers {
         self.due
     }
 
-    /// Adds an update about a member that did not answer.
+    /// Adds an update about a member that did not answer, without its metadata. Unless a request is
+    /// scheduled, schedules one at a random time after the current pause.
     pub(crate) fn add(&mut self, mut pending: PendingUpdate, random: &mut Random, now: Instant) {
         pending.update.metadata = None;
         // Keeps the first updates, which set the time, and the latest one.
@@ -38,8 +39,7 @@ impl UnreachedMembers {
         self.due.get_or_insert_with(|| earliest + random.part_of(MAX_DELAY));
     }
 
-    /// Returns the updates when their time has come. Members that are still unknown are to be
-    /// requested.
+    /// Takes all updates if the request is due. The caller requests the members that it lacks.
     pub(crate) fn take_due(&mut self, now: Instant) -> Option<Vec<PendingUpdate>> {
         self.due.take_if(|due| *due <= now)?;
         Some(std::mem::take(&mut self.updates))

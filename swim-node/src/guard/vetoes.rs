@@ -8,7 +8,7 @@ use swim_core::MemberId;
 
 use crate::guard::repeated_exchanges::RETRY_INTERVAL;
 
-/// Maximum number of names. A forgotten one only costs another question.
+/// Maximum number of names.
 const MAX_VETOES: usize = 1_024;
 
 /// The time of the latest veto against each member.
@@ -21,6 +21,7 @@ impl Vetoes {
         self.0.get(name.as_str()).is_some_and(|at| now - *at < RETRY_INTERVAL)
     }
 
+    /// Records a veto. A full table is emptied first, which only costs further questions.
     pub(super) fn insert(&mut self, name: &str, now: Instant) {
         if self.0.len() == MAX_VETOES && !self.0.contains_key(name) {
             self.0.clear();

@@ -21,7 +21,8 @@ pub(super) enum LogKind {
 }
 
 impl Admission {
-    /// Counts and logs a rejected update.
+    /// Counts and logs a rejected update. Also records the rejection for the comparison of views,
+    /// for the list of vetoes, and for a join request of that member in the current packet.
     pub(super) fn handle_rejection(
         &mut self,
         env: &mut Env,
@@ -44,8 +45,8 @@ impl Admission {
         if matches!(reason, Rejection::Veto(_)) {
             self.vetoes.insert(name, env.now);
         }
-        // A member that is named twice can take the last free place and then be rejected as `Full`.
-        // `remove_sync_requests` finds out whether it was added.
+        // `Full` does not reject the requester: if the packet names it twice, the first update may
+        // have taken the last free place. `remove_sync_requests` finds out whether it was added.
         if let Some(requester) = &mut self.sync_requester
             && requester.name.as_str() == name
             && !matches!(reason, Rejection::Full)

@@ -116,7 +116,7 @@ impl PendingAddress {
         matches!(self.stage, ValidationStage::Pinged { sent: 0, .. })
     }
 
-    /// Lengthens the remaining pings for a member with a longer name, if the budget covers it.
+    /// Lengthens the remaining pings to `ping_len`, if `budget` can pay for the further bytes.
     pub(crate) fn lengthen_pings(&mut self, ping_len: usize, budget: &mut usize) {
         let ValidationStage::Pinged { sent, paid } = self.stage else { return };
         let padding = ping_len.saturating_sub(self.ping_len);
@@ -127,17 +127,16 @@ impl PendingAddress {
         }
     }
 
-    /// Adds an update, and keeps the newest one of each member. Updates have priority if they come
-    /// from a member, or from the host that is being validated. If there are too many, the oldest
-    /// one without priority makes room. Only an update with priority displaces another such one.
+    /// Adds an update. Updates have priority if they come from a member, or from the pinged host.
+    /// For each name, only the newest update with priority and the newest one without are kept.
     pub(crate) fn add(&mut self, new: PendingUpdate, pinged_host: IpAddr) -> HoldResult {
         let has_priority = |update: &PendingUpdate| {
             update.reporter == Reporter::Member || update.from.ip() == pinged_host
         };
-        let is_same = |pending: &&mut PendingUpdate| {
+        let is_same_slot = |pending: &&mut PendingUpdate| {
             pending.update.id == new.update.id && has_priority(pending) == has_priority(&new)
         };
-        if let Some(pending) = self.updates.iter_mut().find(is_same) {
+        if let Some(pending) = self.updates.iter_mut().find(is_same_slot) {
             if new.update.incarnation >= pending.update.incarnation {
                 *pending = PendingUpdate { by_stream: new.by_stream || pending.by_stream, ..new };
             }
@@ -146,6 +145,8 @@ impl PendingAddress {
         let is_full = self.updates.len() >= MAX_UPDATES;
         if is_full {
             self.has_dropped_updates = true;
+            // The oldest update without priority makes room. If all have priority, the oldest one
+            // makes room, but only for another update with priority.
             let without_priority = self.updates.iter().position(|pending| !has_priority(pending));
             let oldest = if has_priority(&new) { Some(0) } else { None };
             let Some(displaced) = without_priority.or(oldest) else { return HoldResult::Dropped };
@@ -155,8 +156,8 @@ impl PendingAddress {
         HoldResult::Pending { displaced: usize::from(is_full) }
     }
 
-    /// Returns the next action, and how long to wait for its result. Without a time, the validation
-    /// is over. `min_ping_len` is the length of a ping without padding.
+    /// Moves to the next ping or stage. Returns the action to take, and the time until the next
+    /// call. Without a time, the validation is over. `min_ping_len` is the length without padding.
     pub(crate) fn advance(
         &mut self,
         min_ping_len: usize,

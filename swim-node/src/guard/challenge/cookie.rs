@@ -17,7 +17,7 @@ pub(crate) fn ping(cookie: u64, padding: usize) -> MessageRef<'static> {
     Kind::Ping(Seq::Cookie(cookie), &UNKNOWN_SENDER[..len]).write()
 }
 
-/// Creates a ping that is long enough for an ack with this name.
+/// Creates a ping with enough padding that an ack with this name fits the amplification limit.
 pub(crate) fn ping_to(name: &MemberId, cookie: u64) -> MessageRef<'static> {
     ping(cookie, name.as_str().len() / 3)
 }

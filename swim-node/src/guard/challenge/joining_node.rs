@@ -38,8 +38,8 @@ impl Check {
         Self { started: now, is_to_asking_host, pings: 0, is_answered: None }
     }
 
-    /// Takes the step that is due. Returns the number of the ping to send, from 1, and the time of
-    /// the next step.
+    /// Takes the step that is due. Returns the number of the ping to send, from 1, unless an ack
+    /// has arrived. Also returns the time of the next step, or `None` if the check has expired.
     pub(crate) fn advance(&mut self, now: Instant) -> (Option<usize>, Option<Instant>) {
         let end = self.started + VALIDITY;
         if now >= end {
@@ -53,7 +53,7 @@ impl Check {
         (Some(self.pings), Some(next_ping.unwrap_or(end)))
     }
 
-    /// Handles an ack of the joining node, or of another member at its address. The former wins.
+    /// Records an ack. The ack of another member at the address never replaces the joining node's.
     pub(crate) fn handle_ack(&mut self, is_joining_node: bool) {
         self.is_answered = Some(is_joining_node || self.is_answered == Some(true));
     }

@@ -37,7 +37,7 @@ impl OpenQuestion {
         self.asked + if self.repeats_left > 0 { PAUSE } else { TIMEOUT }
     }
 
-    /// Takes a repeat. Returns false if none is left.
+    /// Uses up a repeat, and notes that the question is asked now. Returns false if none is left.
     pub(crate) fn take_repeat(&mut self, now: Instant) -> bool {
         if self.repeats_left == 0 {
             return false;
