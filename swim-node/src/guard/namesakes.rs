@@ -116,7 +116,7 @@ impl Namesakes {
         messages.retain_updates(|update| {
             let is_joining = requester.as_ref().is_some_and(|name| name.as_str() == update.id);
             if update.state == MemberState::Left {
-                return !self.has_newcomer_at(env, update.id, packet.source);
+                return !self.may_have_newcomer_at(env, update.id, packet.source);
             }
             // A seed passes on the records of other members, as gossip does.
             if is_answer && update.address != Some(packet.from) {
@@ -148,16 +148,21 @@ impl Namesakes {
         }
     }
 
-    /// Returns true if a newcomer with this name on the host of `source` is refused, or still being
-    /// checked. A leave from there is the newcomer's leave, and must not remove the member.
-    fn has_newcomer_at(&self, env: &Env, name: &str, source: SocketAddr) -> bool {
-        if name == env.own_name() {
-            return self.own_reported.is_some_and(|(newcomer, _)| newcomer.ip() == source.ip());
-        }
-        let check = env.live_address(name).and_then(|address| self.checks.get(&address));
-        check.is_some_and(|check| {
-            check.newcomer.ip() == source.ip() && check.presence(env.now) != Presence::Absent
-        })
+    /// Returns true if a newcomer with this name may be on the host of `source`, and is refused or
+    /// still being checked. A leave from there is the newcomer's, and must not remove the member.
+    fn may_have_newcomer_at(&self, env: &Env, name: &str, source: SocketAddr) -> bool {
+        let Some(member) = env.live_address(name) else { return false };
+        let last_newcomer = if name == env.own_name() {
+            self.own_reported
+        } else {
+            let is_open_or_refused = |it: &&Check| it.presence(env.now) != Presence::Absent;
+            self.checks.get(&member).filter(is_open_or_refused).map(|it| (it.newcomer, it.started))
+        };
+        let Some((newcomer, seen)) = last_newcomer else { return false };
+        // Several clones share one check, which has the address of only one. So while clones are
+        // about, only the member's own host can bring its leave.
+        let may_be_other_clone = source.ip() != member.ip() && env.now - seen < CLONE_RETENTION;
+        source.ip() == newcomer.ip() || may_be_other_clone
     }
 
     /// Returns the answer to the join request in the current packet, if it was removed.

@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "tests need a first instant")]
 
 mod absence;
+mod clones;
 mod datagram_joins;
 mod extensions;
 mod guard;
