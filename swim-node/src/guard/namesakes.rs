@@ -33,6 +33,8 @@ const CLONE_RETENTION: Duration = Duration::from_secs(120);
 const ANSWER_VALIDITY: Duration = Duration::from_secs(5);
 /// Maximum number of checks. Further newcomers wait.
 const MAX_CHECKS: usize = 1_024;
+/// Maximum number of clones of one member that are remembered.
+const MAX_NEWCOMERS: usize = 32;
 
 /// Whether a member is at its address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +56,8 @@ enum Role {
 #[derive(Debug)]
 struct Check {
     name: MemberId,
-    newcomer: SocketAddr,
+    /// The addresses of those that use the name, the most recent one last.
+    newcomers: Vec<SocketAddr>,
     started: Instant,
     timeout: Duration,
     presence: Presence,
@@ -63,6 +66,15 @@ struct Check {
 }
 
 impl Check {
+    /// Makes this newcomer the most recent one. Forgets the oldest if there are too many.
+    fn note_newcomer(&mut self, newcomer: SocketAddr) {
+        self.newcomers.retain(|&it| it != newcomer);
+        if self.newcomers.len() == MAX_NEWCOMERS {
+            self.newcomers.remove(0);
+        }
+        self.newcomers.push(newcomer);
+    }
+
     /// Returns the result so far. If the stream brings none in time, `has_weak_answer` decides.
     fn presence(&self, now: Instant) -> Presence {
         let is_late = now.duration_since(self.started) >= self.timeout;
@@ -116,7 +128,7 @@ impl Namesakes {
         messages.retain_updates(|update| {
             let is_joining = requester.as_ref().is_some_and(|name| name.as_str() == update.id);
             if update.state == MemberState::Left {
-                return !self.may_have_newcomer_at(env, update.id, packet.source);
+                return !self.has_newcomer_at(env, update.id, packet.source);
             }
             // A seed passes on the records of other members, as gossip does.
             if is_answer && update.address != Some(packet.from) {
@@ -148,21 +160,17 @@ impl Namesakes {
         }
     }
 
-    /// Returns true if a newcomer with this name may be on the host of `source`, and is refused or
-    /// still being checked. A leave from there is the newcomer's, and must not remove the member.
-    fn may_have_newcomer_at(&self, env: &Env, name: &str, source: SocketAddr) -> bool {
-        let Some(member) = env.live_address(name) else { return false };
-        let last_newcomer = if name == env.own_name() {
-            self.own_reported
-        } else {
-            let is_open_or_refused = |it: &&Check| it.presence(env.now) != Presence::Absent;
-            self.checks.get(&member).filter(is_open_or_refused).map(|it| (it.newcomer, it.started))
-        };
-        let Some((newcomer, seen)) = last_newcomer else { return false };
-        // Several clones share one check, which has the address of only one. So while clones are
-        // about, only the member's own host can bring its leave.
-        let may_be_other_clone = source.ip() != member.ip() && env.now - seen < CLONE_RETENTION;
-        source.ip() == newcomer.ip() || may_be_other_clone
+    /// Returns true if a newcomer with this name on the host of `source` is refused, or still being
+    /// checked. A leave from there is the newcomer's leave, and must not remove the member.
+    fn has_newcomer_at(&self, env: &Env, name: &str, source: SocketAddr) -> bool {
+        let is_source = |newcomer: &SocketAddr| newcomer.ip() == source.ip();
+        if name == env.own_name() {
+            return self.own_reported.is_some_and(|(newcomer, _)| is_source(&newcomer));
+        }
+        let check = env.live_address(name).and_then(|address| self.checks.get(&address));
+        check.is_some_and(|check| {
+            check.newcomers.iter().any(is_source) && check.presence(env.now) != Presence::Absent
+        })
     }
 
     /// Returns the answer to the join request in the current packet, if it was removed.
@@ -201,7 +209,8 @@ impl Namesakes {
             let is_running = role != Role::Mentioned;
             return if is_running { self.report_own_name(env, newcomer) } else { Presence::Absent };
         }
-        if let Some(check) = self.checks.get(&address).filter(|check| check.is_valid(now)) {
+        if let Some(check) = self.checks.get_mut(&address).filter(|check| check.is_valid(now)) {
+            check.note_newcomer(newcomer);
             return check.presence(now);
         }
         // A new check starts. If the member has lately answered for the same newcomer, its silence
@@ -209,14 +218,16 @@ impl Namesakes {
         let has_lately_answered = |check: &Check| {
             check.presence(now) == Presence::Present && now - check.started < CLONE_RETENTION
         };
-        let earlier = self.checks.remove(&address);
-        let has_weak_answer =
-            earlier.is_some_and(|it| it.newcomer == newcomer && has_lately_answered(&it));
+        let earlier = self.checks.remove(&address).filter(has_lately_answered);
+        let newcomers = earlier.map(|it| it.newcomers).unwrap_or_default();
+        let has_weak_answer = newcomers.contains(&newcomer);
         self.checks.retain(|_, check| check.is_valid(now) || has_lately_answered(check));
         if self.checks.len() < MAX_CHECKS && ask(outbox, update.id, address) {
             let (name, presence) = (update.id.into(), Presence::Unknown);
             let timeout = MAX_TIMEOUT.min(2 * env.protocol.probe_interval());
-            let check = Check { name, newcomer, started: now, timeout, presence, has_weak_answer };
+            let mut check =
+                Check { name, newcomers, started: now, timeout, presence, has_weak_answer };
+            check.note_newcomer(newcomer);
             self.checks.insert(address, check);
         }
         Presence::Unknown
@@ -246,7 +257,9 @@ impl Namesakes {
         };
         if sender == name && all_updates(answer).any(is_own_record) {
             check.presence = Presence::Present;
-            env.actions.extend(env.protocol.report_conflict(name, check.newcomer));
+            if let Some(&newcomer) = check.newcomers.last() {
+                env.actions.extend(env.protocol.report_conflict(name, newcomer));
+            }
         } else {
             check.presence = Presence::Absent;
         }

@@ -12,8 +12,12 @@ use crate::support::{addr, alive, buffered, builder, cluster, options, sized, un
 
 /// Starts a node with the name of an agent at address 50.
 async fn namesake(network: &Network, name: &str, boot_epoch: u32, seeds: &[u8]) -> Node {
-    let node = Node::builder().name(name).transport(buffered(network.bind(addr(50)).unwrap()));
-    let node = node.options(Options { boot_epoch, ..options(50) });
+    namesake_at(network, 50, name, boot_epoch, seeds).await
+}
+
+async fn namesake_at(network: &Network, at: u8, name: &str, boot_epoch: u32, seeds: &[u8]) -> Node {
+    let node = Node::builder().name(name).transport(buffered(network.bind(addr(at)).unwrap()));
+    let node = node.options(Options { boot_epoch, ..options(at.into()) });
     node.join(seeds.iter().map(|seed| addr(*seed).to_string())).spawn().await.unwrap()
 }
 
@@ -60,13 +64,16 @@ async fn leave_of_a_clone_evicts_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn refused_clone_gains_nothing_from_pauses() {
+async fn refused_clones_gain_nothing_from_pauses() {
     let network = Network::new();
     let start = |number| builder(&network, number).tolerate_pause(Duration::from_secs(60)).spawn();
     let agents = [start(1).await.unwrap(), start(2).await.unwrap()];
     alive(&agents[0], 2).await;
-    let _clone = namesake(&network, "n2", 9, &[1]).await;
-    sleep(Duration::from_secs(10)).await;
+    let mut clones = Vec::new();
+    for at in 50..53 {
+        clones.push(namesake_at(&network, at, "n2", 9, &[1]).await);
+        sleep(Duration::from_secs(7)).await;
+    }
     network.cut(addr(1), addr(2));
     sleep(Duration::from_secs(50)).await;
     assert_eq!(agents[0].members().get("n2").unwrap().address, addr(2));
