@@ -14,12 +14,30 @@ const ASKING_MEMBERS: u64 = 8;
 /// Number of seeds that are asked although they seem to be members, which may have successors.
 pub(super) const SEEDS_AFTER_SUCCESSOR: usize = 3;
 
+/// The last lookup that an unknown agent at a member's address, a *successor*, has caused.
+#[derive(Debug)]
+pub(super) struct SuccessorLookup {
+    since: Instant,
+    /// The first addresses that were found since then. A name whose lookup is slow or has failed
+    /// still has its former address, which may be in another cluster.
+    seeds: Vec<SocketAddr>,
+}
+
+impl SuccessorLookup {
+    pub(super) fn add(&mut self, found: &[SocketAddr]) {
+        for address in found {
+            if self.seeds.len() < SEEDS_AFTER_SUCCESSOR && !self.seeds.contains(address) {
+                self.seeds.push(*address);
+            }
+        }
+    }
+}
+
 impl SeedJoin {
     /// Returns the addresses of the last lookup behind which another cluster may be. Also repeats
     /// the warning about a single-node cluster while this node `is_alone`, and ends it afterwards.
     pub(super) fn choose_unknown_seeds(
         &mut self,
-        is_whole_lookup: bool,
         is_alone: bool,
         is_member: impl Fn(&SocketAddr) -> bool,
         now: Instant,
@@ -29,11 +47,10 @@ impl SeedJoin {
             // This node has lost its members, and others may have their addresses by now. So it
             // asks all addresses.
             self.warn_about_single_node(now);
-        } else if is_whole_lookup && self.has_recent_successor(now) {
+        } else if let Some(successor) = self.recent_successor(now) {
             // A new agent has taken a member's address, so ask a few seeds even if they seem to be
-            // members. That waits for the whole lookup: until then, a seed can still have its
-            // former address, which may be in another cluster.
-            addresses.truncate(SEEDS_AFTER_SUCCESSOR);
+            // members.
+            addresses.clone_from(&successor.seeds);
         } else {
             self.next_warning = None;
             self.remove_known(&mut addresses, is_member);
@@ -89,14 +106,14 @@ impl SeedJoin {
     /// of the members may belong to another cluster by now, so this node joins through its seeds.
     /// The ack may be forged, so that happens at most once in [`LOOKUP_ALONE`].
     pub(in crate::join) fn handle_successor(&mut self, now: Instant) {
-        if !self.has_recent_successor(now) {
-            self.successor = Some(now);
+        if self.recent_successor(now).is_none() {
+            self.successor = Some(SuccessorLookup { since: now, seeds: Vec::new() });
             self.lookups.hasten(now);
         }
     }
 
-    fn has_recent_successor(&self, now: Instant) -> bool {
-        self.successor.is_some_and(|since| now < since + LOOKUP_ALONE)
+    fn recent_successor(&self, now: Instant) -> Option<&SuccessorLookup> {
+        self.successor.as_ref().filter(|it| now < it.since + LOOKUP_ALONE)
     }
 
     /// Looks up the seeds soon if the member that left or died was one of them. It may return under

@@ -428,6 +428,22 @@ fn successors_cause_few_lookups_and_requests() {
 }
 
 #[test]
+fn successor_causes_no_request_to_a_former_address() {
+    let now = Instant::now();
+    let mut join = join_of(&["slow:7946", "seeds:7946"], now);
+    let slow = |result| vec![Lookup::new("slow:7946", result)];
+    join.handle_lookup(slow(Ok(vec![addr(2)])), !LAST, ALONE, nobody, now);
+    join.handle_lookup(found(&[3]), LAST, ALONE, nobody, now);
+    join.read_attempts(None, !ALONE, now);
+    join.handle_successor(now);
+    assert_eq!(next_lookup(&mut join), now);
+    assert!(join.handle_lookup(found(&[3]), !LAST, !ALONE, |_| true, now));
+    assert_eq!(join.start_attempt(), [addr(3)], "without a wait for the slow name");
+    join.handle_lookup(slow(Err("timed out".into())), LAST, !ALONE, |_| true, now);
+    assert_eq!(join.start_attempt(), [addr(3)]);
+}
+
+#[test]
 fn eight_members_ask_a_load_balancer_again() {
     let now = Instant::now();
     for (members, expected) in [(4, 1_000..=1_000), (80, 70..=130)] {
