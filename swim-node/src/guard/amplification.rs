@@ -55,7 +55,7 @@ impl AnswerBudget {
     }
 
     /// Notes the sender if the next message to handle is a ping, for `is_piggyback`.
-    pub(crate) fn start_message(&mut self, message: MessageRef<'_>) {
+    pub(crate) fn note_pinger(&mut self, message: MessageRef<'_>) {
         self.pinger = None;
         if let MessageRef::Ping { from, .. } = message {
             self.pinger = Some(from.into());
@@ -141,7 +141,7 @@ mod tests {
     fn answers_have_at_most_three_times_the_bytes() {
         let ack = GossipMessage::Ack { seq: 1, from: "me".into() };
         let mut budget = AnswerBudget::new(40, 1_400);
-        budget.start_message((&ping()).into());
+        budget.note_pinger((&ping()).into());
         assert_eq!(budget.route((&ack).into(), 100), AnswerRoute::Datagram);
         assert_eq!(budget.route((&ack).into(), 20), AnswerRoute::Datagram);
         assert_eq!(budget.route((&ack).into(), 1), AnswerRoute::Withheld);
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn ping_is_answered_without_piggyback() {
         let mut budget = AnswerBudget::new(1_000, 1_400);
-        budget.start_message((&ping()).into());
+        budget.note_pinger((&ping()).into());
         assert_eq!(budget.route((&gossip("another")).into(), 20), AnswerRoute::Withheld);
         let evidence = GossipMessage::Evidence { ages: vec![1], accusations: Vec::new() };
         assert_eq!(budget.route((&evidence).into(), 5), AnswerRoute::Withheld);

@@ -65,13 +65,14 @@ impl RelayedAcks {
         address: SocketAddr,
         received: Signature,
     ) -> Option<(u64, MemberId)> {
-        let Signed::RelayedAck { seq, nonce, ref from, ref to } = received.subject else {
+        let Signed::RelayedAck { seq, nonce, from: ref target, to: ref asker } = received.subject
+        else {
             return None;
         };
-        let statement = Statement::RelayedAck { seq, nonce, from: from.as_str(), to: to.as_str() };
+        let statement =
+            Statement::RelayedAck { seq, nonce, from: target.as_str(), to: asker.as_str() };
         let is_request = received.signature.is_empty();
-        // The ack goes `from` the target `to` the node that asks. A request goes the other way.
-        let (author, receiver) = if is_request { (to, from) } else { (from, to) };
+        let (author, receiver) = if is_request { (asker, target) } else { (target, asker) };
         if receiver.as_str() != env.own_name() {
             // This node is the relay. It forwards only what comes from the author, so that nothing
             // can circulate.
@@ -81,18 +82,18 @@ impl RelayedAcks {
                     env.protocol.record(author.as_str()).is_some_and(|it| it.address == address)
                 }
             };
-            if is_from_author && let Some(receiver) = env.protocol.record(receiver.as_str()) {
-                send_signature(outbox, receiver.address, received);
+            if is_from_author && let Some(record) = env.protocol.record(receiver.as_str()) {
+                send_signature(outbox, record.address, received);
             }
         } else if is_request {
             // This node is the target.
             let signature = outbox.signatures.sign_one(&statement)?;
             send_signature(outbox, source, Signature { signature, ..received });
-        } else if nonce == self.secret.hash((seq, from.as_str()))
+        } else if nonce == self.secret.hash((seq, target.as_str()))
             && outbox.signatures.check(&statement, received.signature)
         {
             // This node has asked, and the target has signed.
-            return Some((seq, from.clone()));
+            return Some((seq, target.clone()));
         }
         None
     }

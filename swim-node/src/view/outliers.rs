@@ -135,7 +135,9 @@ impl Path {
         self.unanswered.is_some() || (has_losses && now < self.expires)
     }
 
-    /// Returns true if no clean probe has followed the last loss, or the score exceeds one loss.
+    /// Returns true at the first signs of trouble, before `is_bad`: the path has had no clean probe
+    /// since its last loss, or has a score above [`LOST_PING`]. If most paths look bad at once, the
+    /// fault is this node's own.
     fn looks_bad(&self) -> bool {
         self.clean_probes == 0 || self.score > LOST_PING
     }

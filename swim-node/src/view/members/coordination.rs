@@ -57,8 +57,9 @@ impl Members {
     ///
     /// - A newer snapshot has replaced it half a second ago.
     /// - The node has stopped, or has not run for the tolerated pause.
-    /// - The node has just returned from an outage of that length. It leads again after two probe
-    ///   intervals, unless the others have declared it dead.
+    /// - The node has just returned from an outage of that length. It leads again two probe
+    ///   intervals after a member's ack, unless the others have declared it dead. An isolated node
+    ///   needs no ack.
     ///
     /// A node that takes over from a dead member also waits while it may be cut off itself.
     ///
@@ -161,10 +162,11 @@ impl Members {
     fn side_with(&self, live: usize) -> Side {
         let known = self.live_count() + self.count(MemberState::Dead) + self.failed_count();
         // An isolated node may keep the others as suspects, so `live` would be too high.
-        let own = usize::from(self.filtered_local.is_none());
-        Side {
-            live: if self.is_isolated || self.has_stopped { live.min(own) } else { live },
-            known,
+        if self.is_isolated || self.has_stopped {
+            let has_filter_removed_local = self.filtered_local.is_some();
+            let most = if has_filter_removed_local { 0 } else { 1 };
+            return Side { live: live.min(most), known };
         }
+        Side { live, known }
     }
 }

@@ -134,9 +134,12 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Decides on the suspect after an inquiry without an ack, if the relays' answers show that
     /// this node is not cut off. Otherwise the suspect stays, and its timer starts another inquiry.
+    /// It also stays if it can be reached only by a stream, and this node could open none.
     pub(super) fn inquiry_failed(&mut self, now: Time, probe: &Probe) {
         let relays = probe.relays();
+        // A relay has had time to ping the suspect, and reports a failure too.
         let has_report = relays.tried != 0;
+        // This node's streams reach other members, such as a relay.
         let has_stream_answer = relays.reached != 0 || self.has_answer_by_stream(probe);
         // Relays that have reaped the member never report a failure. So in a repeated inquiry, any
         // answer is enough.

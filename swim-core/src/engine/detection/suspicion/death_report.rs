@@ -138,7 +138,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     }
 
     /// Ends the check of a reported death, after this node's `probe` has failed too. For a crash,
-    /// it marks the member dead, gossips that, and returns true. Any other report is dropped.
+    /// it marks the member dead, gossips that, and returns true. It drops any other report, and an
+    /// unconfirmed crash while this node may be cut off.
     pub(in crate::engine::detection) fn apply_report(&mut self, now: Time, probe: &Probe) -> bool {
         let member = probe.member;
         let suspicions = &mut self.detection.suspicions;

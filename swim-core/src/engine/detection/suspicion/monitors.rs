@@ -122,9 +122,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member) else { return };
         let share = self.share_of_packets(now, member);
         let left = self.suspector().time_left(now, member, silence);
-        // If the pause ends within this interval, this node saves its packets for the last probe.
-        let is_inquiry_next = share < WHOLE_PROBE && left < self.cx.config.probe_interval * 9 / 10;
-        if share == 0 || is_inquiry_next || self.membership.leave.is_some() {
+        // A node with few packets saves them for the last probe, which comes when the pause ends.
+        let has_few_packets = share < WHOLE_PROBE;
+        let ends_well_before_next_ping = left < self.cx.config.probe_interval * 9 / 10;
+        let saves_packets = has_few_packets && ends_well_before_next_ping;
+        if share == 0 || saves_packets || self.membership.leave.is_some() {
             return;
         }
         if self.has_fresh_failure(now, member) {
