@@ -108,8 +108,9 @@ impl OwnDeath {
             return;
         }
         self.awaits_ack = env.protocol.is_absent();
-        // The time in which a new member causes a step back starts with the ack too.
-        self.returned = self.returned.map(|_| env.now);
+        // The time in which a new member causes a step back starts with the ack too. A step back
+        // during the absence is not enough, because the new members may be found much later.
+        self.returned = Some(env.now);
         let leads_from = if self.awaits_ack {
             isolation.isolation(env.now).map(|_| env.now)
         } else {
