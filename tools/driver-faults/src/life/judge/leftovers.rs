@@ -38,6 +38,13 @@ pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'stat
 /// Returns for how long the agent had reached fewer than two thirds of its members, when one of
 /// them came back within the last `time`. The agent itself may have been cut off for that long.
 fn outage_of_group(agent: Agent<'_>, time: Millis) -> Millis {
+    // A member that came back may have restarted since, so each earlier moment counts too.
+    let ages = agent.samples().map(|it| agent.now - it.at).take_while(|age| *age < time);
+    ages.map(|age| outage_before_return(agent.at(agent.now - age), time - age)).max().unwrap_or(0)
+}
+
+/// Like [`outage_of_group`], but sees only the latest return of the members that the agent reaches.
+fn outage_before_return(agent: Agent<'_>, time: Millis) -> Millis {
     let reaches_few =
         |it: Agent<'_>, _: &Sample| 3 * (it.peers().count() + 1) < 2 * (it.list().live.len() + 1);
     let outage = |other: Agent<'_>| {
