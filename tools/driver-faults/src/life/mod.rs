@@ -12,27 +12,27 @@ mod run;
 
 /// Seeds that have found faults.
 const FIXED_SEEDS: &[u64] = &[
-    223,    // The survivor of two restarts.
-    14,     // A seed finds none of its live members.
-    298,    // A host returns to a peer that knows the cluster.
-    47,     // An agent restarts with a wrong key.
-    55,     // The last host restarts after its seed has left.
-    67,     // Three of four hosts are destroyed.
-    26,     // A member stays missing across a restart.
-    10111,  // A silent member delays the fetch from a peer that has restarted too.
-    258,    // A host retires, and the peer that saw it restarts.
-    644,    // A host moves to the second cluster, and restarts again during its wait.
-    21960,  // A host returns to its own cluster, whose oldest process is new to it.
-    31224,  // A restarted seed learns of a member during its fetch from another one.
-    30348,  // The last agent gets a packet of a member that has left, and whose host then moves.
-    40484,  // The same after a restart of both.
-    40542,  // Two seeds restart together after a host has moved, and find each other first.
-    31352,  // A restarted agent learns of a suspected seed only from its second peer.
-    50454,  // A restarted agent is isolated during its wait.
-    70195,  // A survivor restarts, and its peers still lack the suspect that it has withheld.
-    70029,  // The same, after the peer has run with a wrong key.
-    81541,  // An agent restarts in a minority, whose other member withholds its suspects.
-    287151, // A member returns to a minority, and then restarts.
+    223,   // The survivor of two restarts.
+    14,    // A seed finds none of its live members.
+    298,   // A host returns to a peer that knows the cluster.
+    47,    // An agent restarts with a wrong key.
+    55,    // The last host restarts after its seed has left.
+    67,    // Three of four hosts are destroyed.
+    26,    // A member stays missing across a restart.
+    10111, // A silent member delays the fetch from a peer that has restarted too.
+    258,   // A host retires, and the peer that saw it restarts.
+    644,   // A host moves to the second cluster, and restarts again during its wait.
+    21960, // A host returns to its own cluster, whose oldest process is new to it.
+    31224, // A restarted seed learns of a member during its fetch from another one.
+    30348, // The last agent gets a packet of a member that has left, and whose host then moves.
+    40484, // The same after a restart of both.
+    40542, // Two seeds restart together after a host has moved, and find each other first.
+    31352, // A restarted agent learns of a suspected seed only from its second peer.
+    50454, // A restarted agent is isolated during its wait.
+    70195, // A survivor restarts, and its peers still lack the suspect that it has withheld.
+    70029, // The same, after the peer has run with a wrong key.
+    81541, // An agent restarts in a minority, whose other member withholds its suspects.
+    89272, // A cut ends, and the host of the only other member refuses connections.
     // The plans from here on have a host that is away.
     100_008, // A host returns after a member has left.
     100_067, // A host learns of a leave from a peer that saw it.
@@ -58,6 +58,7 @@ const FIXED_SEEDS: &[u64] = &[
     281_979, // The first peer of a restarted agent restarts too, and takes a suspect over.
     283_927, // A seed without a data directory learns late of the members that reject it.
     283_991, // Newcomers have taken over a sleeping suspect, and one of them reports it dead.
+    287_151, // A member returns to a minority, and then restarts.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 4;

@@ -177,8 +177,12 @@ impl<'a> Agent<'a> {
     /// connections, which shows the agent that its network works.
     pub(super) fn time_isolated(self) -> Millis {
         self.time_while(|agent, _| {
+            // A refusal and the report of the crash can both fall between two samples.
+            let was_live = |member| {
+                agent.samples().take(2).any(|it| agent.at(it.at).list().live.contains(&member))
+            };
             let refuses = |it: Self| {
-                agent.list().live.contains(&it.life.member)
+                was_live(it.life.member)
                     && it.has_ended()
                     && !agent.plan.is_silent(it.life.address, agent.now)
                     && !agent.plan.is_cut(agent.life, it.life, agent.now)
