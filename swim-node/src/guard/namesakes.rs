@@ -318,3 +318,25 @@ fn ask(outbox: &mut Outbox, name: &str, address: SocketAddr) -> bool {
     outbox.send(address, ping);
     outbox.ask_by_stream(address, &[ping, (&delta).into()], Purpose::Validate).is_some()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn check_remembers_the_most_recent_newcomers() {
+        let address = |number: usize| SocketAddr::from(([10, 0, 0, number as u8], 7946));
+        let mut check = Check {
+            name: "n1".into(),
+            newcomers: (0..MAX_NEWCOMERS).map(address).collect(),
+            started: Instant::now(),
+            timeout: MAX_TIMEOUT,
+            presence: Presence::Present,
+            has_weak_answer: false,
+        };
+        check.note_newcomer(address(0));
+        check.note_newcomer(address(MAX_NEWCOMERS));
+        let expected = (2..MAX_NEWCOMERS).chain([0, MAX_NEWCOMERS]).map(address);
+        assert_eq!(check.newcomers, Vec::from_iter(expected));
+    }
+}
