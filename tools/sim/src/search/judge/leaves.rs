@@ -39,7 +39,9 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Viol
             if is_leave(listing) {
                 if departures(history, gone).any(|departure| departure <= at) {
                     left.insert((gone.host, gone.started));
-                } else if !can_be_left(history, gone, at) {
+                } else if let Some(later) = later_leaver(history, gone, at) {
+                    left.insert((later.host, later.started));
+                } else if !was_removed(history, gone, at) {
                     report(Kind::FalseLeave, "left without a leave");
                 }
             } else if listing.state == Some(MemberState::Dead)
@@ -89,12 +91,17 @@ fn departures<'a>(history: &'a History, gone: &'a Process) -> impl Iterator<Item
     gone.began_leave.into_iter().chain(removals.filter(|at| *at >= gone.lifetime().end))
 }
 
-/// Returns true if somebody has removed the name since the start of a process, or a later process
-/// of that name has left.
-fn can_be_left(history: &History, listed: &Process, now: Time) -> bool {
-    let leaves = history.named(&listed.name).filter_map(|it| it.began_leave);
-    let mut causes = history.removals(&listed.name).map(|(at, _)| at).chain(leaves);
-    causes.any(|at| (listed.started..=now).contains(&at))
+/// Returns the first process of the same name that has left since the start of the listed one. A
+/// member that has missed the restart may list that leave under the earlier process.
+fn later_leaver<'a>(history: &'a History, listed: &'a Process, now: Time) -> Option<&'a Process> {
+    let has_left =
+        |it: &&Process| it.began_leave.is_some_and(|at| (listed.started..=now).contains(&at));
+    history.named(&listed.name).filter(has_left).min_by_key(|it| it.began_leave)
+}
+
+/// Returns true if somebody has removed the name since the start of a process.
+fn was_removed(history: &History, listed: &Process, now: Time) -> bool {
+    history.removals(&listed.name).any(|(at, _)| (listed.started..=now).contains(&at))
 }
 
 fn has_seen_leave(history: &History, peer: &Process, gone: &Process) -> bool {
