@@ -52,12 +52,30 @@ enum Role {
     Mentioned,
 }
 
+/// The addresses of the newcomers that use one name, the most recent one last.
+#[derive(Debug, Default)]
+struct Newcomers(Vec<SocketAddr>);
+
+impl Newcomers {
+    /// Makes this newcomer the most recent one. Forgets the oldest if there are too many.
+    fn note(&mut self, newcomer: SocketAddr) {
+        self.0.retain(|&it| it != newcomer);
+        if self.0.len() == MAX_NEWCOMERS {
+            self.0.remove(0);
+        }
+        self.0.push(newcomer);
+    }
+
+    fn has_host_of(&self, source: SocketAddr) -> bool {
+        self.0.iter().any(|newcomer| newcomer.ip() == source.ip())
+    }
+}
+
 /// The question to the address of one member.
 #[derive(Debug)]
 struct Check {
     name: MemberId,
-    /// The addresses of those that use the name, the most recent one last.
-    newcomers: Vec<SocketAddr>,
+    newcomers: Newcomers,
     started: Instant,
     timeout: Duration,
     presence: Presence,
@@ -66,15 +84,6 @@ struct Check {
 }
 
 impl Check {
-    /// Makes this newcomer the most recent one. Forgets the oldest if there are too many.
-    fn note_newcomer(&mut self, newcomer: SocketAddr) {
-        self.newcomers.retain(|&it| it != newcomer);
-        if self.newcomers.len() == MAX_NEWCOMERS {
-            self.newcomers.remove(0);
-        }
-        self.newcomers.push(newcomer);
-    }
-
     /// Returns the result so far. If the stream brings none in time, `has_weak_answer` decides.
     fn presence(&self, now: Instant) -> Presence {
         let is_late = now.duration_since(self.started) >= self.timeout;
@@ -97,8 +106,9 @@ impl Check {
 pub(crate) struct Namesakes {
     /// By the address of the member.
     checks: BTreeMap<SocketAddr, Check>,
-    /// The last newcomer with this node's name, and when it was reported.
-    own_reported: Option<(SocketAddr, Instant)>,
+    /// The newcomers with this node's name, and when the last one was reported.
+    own_clones: Newcomers,
+    own_reported: Option<Instant>,
     /// The answer to the join request in the current packet, if the request was removed.
     refusal: Option<Reachability>,
 }
@@ -163,13 +173,12 @@ impl Namesakes {
     /// Returns true if a newcomer with this name on the host of `source` is refused, or still being
     /// checked. A leave from there is the newcomer's leave, and must not remove the member.
     fn has_newcomer_at(&self, env: &Env, name: &str, source: SocketAddr) -> bool {
-        let is_source = |newcomer: &SocketAddr| newcomer.ip() == source.ip();
         if name == env.own_name() {
-            return self.own_reported.is_some_and(|(newcomer, _)| is_source(&newcomer));
+            return self.own_clones.has_host_of(source);
         }
         let check = env.live_address(name).and_then(|address| self.checks.get(&address));
         check.is_some_and(|check| {
-            check.newcomers.iter().any(is_source) && check.presence(env.now) != Presence::Absent
+            check.newcomers.has_host_of(source) && check.presence(env.now) != Presence::Absent
         })
     }
 
@@ -210,7 +219,7 @@ impl Namesakes {
             return if is_running { self.report_own_name(env, newcomer) } else { Presence::Absent };
         }
         if let Some(check) = self.checks.get_mut(&address).filter(|check| check.is_valid(now)) {
-            check.note_newcomer(newcomer);
+            check.newcomers.note(newcomer);
             return check.presence(now);
         }
         // A new check starts. If the member has lately answered for the same newcomer, its silence
@@ -218,16 +227,17 @@ impl Namesakes {
         let has_lately_answered = |check: &Check| {
             check.presence(now) == Presence::Present && now - check.started < CLONE_RETENTION
         };
-        let earlier = self.checks.remove(&address).filter(has_lately_answered);
-        let newcomers = earlier.map(|it| it.newcomers).unwrap_or_default();
-        let has_weak_answer = newcomers.contains(&newcomer);
         self.checks.retain(|_, check| check.is_valid(now) || has_lately_answered(check));
-        if self.checks.len() < MAX_CHECKS && ask(outbox, update.id, address) {
+        // Without a free stream, the earlier check stays, because it has the refused clones.
+        let has_room = self.checks.len() < MAX_CHECKS || self.checks.contains_key(&address);
+        if has_room && ask(outbox, update.id, address) {
+            let earlier = self.checks.remove(&address);
+            let mut newcomers = earlier.map(|it| it.newcomers).unwrap_or_default();
+            let has_weak_answer = newcomers.0.contains(&newcomer);
+            newcomers.note(newcomer);
             let (name, presence) = (update.id.into(), Presence::Unknown);
             let timeout = MAX_TIMEOUT.min(2 * env.protocol.probe_interval());
-            let mut check =
-                Check { name, newcomers, started: now, timeout, presence, has_weak_answer };
-            check.note_newcomer(newcomer);
+            let check = Check { name, newcomers, started: now, timeout, presence, has_weak_answer };
             self.checks.insert(address, check);
         }
         Presence::Unknown
@@ -236,8 +246,9 @@ impl Namesakes {
     /// Reports a newcomer with this node's own name, at most once in [`ANSWER_VALIDITY`]. Always
     /// returns `Present`, because the member with that name is this node.
     fn report_own_name(&mut self, env: &mut Env, newcomer: SocketAddr) -> Presence {
-        if self.own_reported.is_none_or(|(_, at)| env.now.duration_since(at) >= ANSWER_VALIDITY) {
-            self.own_reported = Some((newcomer, env.now));
+        self.own_clones.note(newcomer);
+        if self.own_reported.is_none_or(|at| env.now.duration_since(at) >= ANSWER_VALIDITY) {
+            self.own_reported = Some(env.now);
             let name = env.own_name().to_owned();
             env.actions.extend(env.protocol.report_conflict(&name, newcomer));
         }
@@ -257,7 +268,7 @@ impl Namesakes {
         };
         if sender == name && all_updates(answer).any(is_own_record) {
             check.presence = Presence::Present;
-            if let Some(&newcomer) = check.newcomers.last() {
+            if let Some(&newcomer) = check.newcomers.0.last() {
                 env.actions.extend(env.protocol.report_conflict(name, newcomer));
             }
         } else {
@@ -287,6 +298,8 @@ impl Namesakes {
     #[cfg(feature = "model")]
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
         visit("name conflict checks", self.checks.len(), MAX_CHECKS);
+        let all = self.checks.values().map(|it| &it.newcomers).chain([&self.own_clones]);
+        visit("clones of a member", all.map(|it| it.0.len()).max().unwrap_or(0), MAX_NEWCOMERS);
     }
 }
 
@@ -324,19 +337,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn check_remembers_the_most_recent_newcomers() {
+    fn only_the_most_recent_newcomers_are_remembered() {
         let address = |number: usize| SocketAddr::from(([10, 0, 0, number as u8], 7946));
-        let mut check = Check {
-            name: "n1".into(),
-            newcomers: (0..MAX_NEWCOMERS).map(address).collect(),
-            started: Instant::now(),
-            timeout: MAX_TIMEOUT,
-            presence: Presence::Present,
-            has_weak_answer: false,
-        };
-        check.note_newcomer(address(0));
-        check.note_newcomer(address(MAX_NEWCOMERS));
+        let mut newcomers = Newcomers((0..MAX_NEWCOMERS).map(address).collect());
+        newcomers.note(address(0));
+        newcomers.note(address(MAX_NEWCOMERS));
         let expected = (2..MAX_NEWCOMERS).chain([0, MAX_NEWCOMERS]).map(address);
-        assert_eq!(check.newcomers, Vec::from_iter(expected));
+        assert_eq!(newcomers.0, Vec::from_iter(expected));
     }
 }

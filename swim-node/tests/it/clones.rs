@@ -3,27 +3,63 @@
 use swim_node::swim_core::EventKind;
 use swim_node::{Event, NodeCore};
 
+use crate::network::NoFaults;
 use crate::support::{Cluster, SECOND, config};
 
-const SIZE: usize = 4;
+const SIZE: usize = 10;
+const SEED: usize = 0;
+
+/// Starts a clone of a member on the next host, and returns that host.
+fn start_clone(cluster: &mut Cluster, original: usize) -> usize {
+    let host = cluster.nodes.len();
+    let mut clone = config(host);
+    clone.name = format!("n{original}");
+    clone.started += 100 * SECOND;
+    cluster.nodes.push(NodeCore::new(clone, cluster.now).unwrap());
+    host
+}
+
+fn assert_leave_changes_nothing(cluster: &mut Cluster, clone: usize) {
+    cluster.events.clear();
+    cluster.nodes[clone].leave(cluster.now);
+    cluster.run(10 * SECOND);
+    for (host, event) in cluster.events.iter().filter(|(host, _)| *host < SIZE) {
+        let is_change = matches!(event, Event::Member(it) if it.kind != EventKind::Conflict);
+        assert!(!is_change, "n{host} after the leave of host {clone}: {event:?}");
+    }
+}
 
 #[test]
 fn leave_of_any_clone_evicts_nobody() {
-    for leaving in SIZE..SIZE + 3 {
-        let mut cluster = Cluster::new((0..SIZE).map(config));
-        for host in SIZE..SIZE + 3 {
-            let mut clone = config(host);
-            clone.name = "n2".to_owned();
-            clone.started += 100 * SECOND;
-            cluster.nodes.push(NodeCore::new(clone, cluster.now).unwrap());
-        }
-        cluster.run(10 * SECOND);
-        cluster.events.clear();
-        cluster.nodes[leaving].leave(cluster.now);
-        cluster.run(10 * SECOND);
-        for (host, event) in cluster.events.iter().filter(|(host, _)| *host < SIZE) {
-            let is_change = matches!(event, Event::Member(it) if it.kind != EventKind::Conflict);
-            assert!(!is_change, "n{host} after the leave of host {leaving}: {event:?}");
+    for original in [SEED, 2] {
+        for leaving in 0..3 {
+            let mut cluster = Cluster::new((0..SIZE).map(config));
+            let clones = [(); 3].map(|()| start_clone(&mut cluster, original));
+            cluster.run(10 * SECOND);
+            assert_leave_changes_nothing(&mut cluster, clones[leaving]);
         }
     }
+}
+
+/// Lets the seed ask a member whether it still runs, on a stream that then hangs.
+fn occupy_stream_of_seed(cluster: &mut Cluster, member: usize) {
+    let clone = start_clone(cluster, member);
+    cluster.nodes[clone].handle_timeout(cluster.now);
+    while cluster.take_output(clone) {}
+    while let Some(request) = cluster.in_flight.pop_front() {
+        cluster.deliver(request, &mut NoFaults);
+    }
+    while cluster.take_output(SEED) {}
+    cluster.in_flight.clear();
+    cluster.nodes.pop();
+}
+
+#[test]
+fn seed_without_a_free_stream_remembers_clones() {
+    let mut cluster = Cluster::new((0..SIZE).map(config));
+    let clone = start_clone(&mut cluster, 1);
+    cluster.run(10 * SECOND);
+    (2..SIZE).for_each(|member| occupy_stream_of_seed(&mut cluster, member));
+    cluster.run(40 * SECOND);
+    assert_leave_changes_nothing(&mut cluster, clone);
 }
