@@ -444,6 +444,20 @@ fn successor_causes_no_request_to_a_former_address() {
 }
 
 #[test]
+fn successor_causes_a_request_to_the_next_srv_priority() {
+    let now = Instant::now();
+    let mut join = seed_join(now);
+    let targets = vec![vec![addr(OWN)], vec![addr(2)]];
+    let found = || vec![Lookup::by_priority("seeds:7946", targets.clone(), None)];
+    join.handle_lookup(found(), LAST, ALONE, nobody, now);
+    join.read_attempts(None, !ALONE, now);
+    join.handle_successor(now);
+    assert_eq!(next_lookup(&mut join), now);
+    assert!(join.handle_lookup(found(), LAST, !ALONE, |_| true, now));
+    assert_eq!(join.start_attempt(), [addr(2)]);
+}
+
+#[test]
 fn eight_members_ask_a_load_balancer_again() {
     let now = Instant::now();
     for (members, expected) in [(4, 1_000..=1_000), (80, 70..=130)] {
