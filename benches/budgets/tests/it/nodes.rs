@@ -12,7 +12,7 @@ use swim_core::GossipMessage;
 use tokio::time::sleep;
 
 use crate::services::kept;
-use crate::support::is_sweep;
+use crate::support::{is_sweep, stopped_clock};
 
 const MAX_NODE: i64 = 74 << 10;
 /// In so small a cluster, this includes the stored event of each join, and buffers that still grow.
@@ -32,6 +32,7 @@ fn heap_per_node(size: u32) -> i64 {
                 .name(format!("node-{number:06}"))
                 .metadata([("zone", "eu-central-1")])
                 .options(Options { seed: Some(number.into()), boot_epoch: 1, ..Options::default() })
+                .system_clock(stopped_clock)
                 .join((number > 0).then(|| address(0).to_string()))
                 .transport(network.bind(address(number)).unwrap());
             nodes.push(node.spawn().await.unwrap());

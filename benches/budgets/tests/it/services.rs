@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 use tokio::time::sleep;
 use tower_service::Service as _;
 
-use crate::support::is_sweep;
+use crate::support::{is_sweep, stopped_clock};
 
 /// Limit of the memory, as a multiple of the size that counts towards `kv_total_limit`.
 const MAX_FACTOR: f64 = 5.0;
@@ -100,6 +100,7 @@ impl Cluster {
         self.runtime.block_on(async {
             let options = Options { seed: Some(number.into()), ..Options::default() };
             let builder = Node::builder().name(format!("n{number}")).options(options);
+            let builder = builder.system_clock(stopped_clock);
             let builder = builder.transport(self.network.bind(address(number)).unwrap());
             builder.join((number > 0).then(|| address(0).to_string())).spawn().await.unwrap()
         })
