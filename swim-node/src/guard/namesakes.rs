@@ -138,7 +138,9 @@ impl Namesakes {
         messages.retain_updates(|update| {
             let is_joining = requester.as_ref().is_some_and(|name| name.as_str() == update.id);
             if update.state == MemberState::Left {
-                return !self.has_newcomer_at(env, update.id, packet.source);
+                let is_newcomers = is_leave_of_unknown_process(env, update, packet.source)
+                    || self.has_newcomer_at(env, update.id, packet.source);
+                return !is_newcomers;
             }
             // A seed passes on the records of other members, as gossip does.
             if is_answer && update.address != Some(packet.from) {
@@ -318,6 +320,15 @@ fn is_from_member(env: &Env, packet: &Packet, messages: &Messages<'_>, is_join: 
         Via::Answer { .. } => env.is_validated(&packet.from),
         Via::IdentifiedSender { .. } => false,
     }
+}
+
+/// Returns true if a leave has a live member's name, but comes from another host and is about a
+/// later process. This node has not admitted that process, and may not remember refusing it. A
+/// whole record, which has an address, is from a peer that has admitted the process.
+fn is_leave_of_unknown_process(env: &Env, leave: &UpdateRef<'_>, source: SocketAddr) -> bool {
+    let Some(known) = env.protocol.record(leave.id) else { return false };
+    let is_later = known.state.is_live() && has_restarted(known.incarnation, leave.incarnation);
+    is_later && leave.address.is_none() && source.ip() != known.address.ip()
 }
 
 /// Asks the agent at an address for its name, by datagram and by stream. The stream also asks for

@@ -41,8 +41,8 @@ pub(crate) struct IncarnationLimit {
     started: Option<Time>,
     /// Alive updates at this incarnation or above are rejected.
     pub(crate) alive: Incarnation,
-    /// Accusations at this incarnation or above do not raise the incarnation of a dead member,
-    /// because its refutation needs room above it.
+    /// Accusations at this incarnation or above do not raise the incarnation of a member that has
+    /// died or left, because its refutation needs room above it.
     pub(crate) accused: Incarnation,
     /// The last accusation that this node did not override.
     not_overridden: Option<Incarnation>,
