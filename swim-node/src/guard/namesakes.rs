@@ -138,8 +138,8 @@ impl Namesakes {
         messages.retain_updates(|update| {
             let is_joining = requester.as_ref().is_some_and(|name| name.as_str() == update.id);
             if update.state == MemberState::Left {
-                let is_newcomers = is_leave_of_unknown_process(env, update, packet.source)
-                    || self.has_newcomer_at(env, update.id, packet.source);
+                let is_newcomers = self.has_newcomer_at(env, update.id, packet.source)
+                    || self.is_leave_of_unknown_clone(env, update, packet);
                 return !is_newcomers;
             }
             // A seed passes on the records of other members, as gossip does.
@@ -182,6 +182,21 @@ impl Namesakes {
         check.is_some_and(|check| {
             check.newcomers.has_host_of(source) && check.presence(env.now) != Presence::Absent
         })
+    }
+
+    /// Returns true if a leave is about a later process than the live member with its name, and
+    /// comes from another host. This node may have refused that clone, and no longer remember it.
+    fn is_leave_of_unknown_clone(&self, env: &Env, leave: &UpdateRef<'_>, packet: &Packet) -> bool {
+        let Some(known) = env.protocol.record(leave.id) else { return false };
+        let is_later = known.state.is_live() && has_restarted(known.incarnation, leave.incarnation);
+        let is_elsewhere = packet.source.ip() != known.address.ip();
+        // A whole record, or another member's gossip, shows that a peer has admitted the process.
+        let is_admitted = leave.address.is_some()
+            || (packet.from != known.address && env.is_validated(&packet.from));
+        let has_moved = self.checks.get(&known.address).is_some_and(|check| {
+            check.is_valid(env.now) && check.presence(env.now) == Presence::Absent
+        });
+        is_later && is_elsewhere && !is_admitted && !has_moved
     }
 
     /// Returns the answer to the join request in the current packet, if it was removed.
@@ -320,15 +335,6 @@ fn is_from_member(env: &Env, packet: &Packet, messages: &Messages<'_>, is_join: 
         Via::Answer { .. } => env.is_validated(&packet.from),
         Via::IdentifiedSender { .. } => false,
     }
-}
-
-/// Returns true if a leave has a live member's name, but comes from another host and is about a
-/// later process. This node has not admitted that process, and may not remember refusing it. A
-/// whole record, which has an address, is from a peer that has admitted the process.
-fn is_leave_of_unknown_process(env: &Env, leave: &UpdateRef<'_>, source: SocketAddr) -> bool {
-    let Some(known) = env.protocol.record(leave.id) else { return false };
-    let is_later = known.state.is_live() && has_restarted(known.incarnation, leave.incarnation);
-    is_later && leave.address.is_none() && source.ip() != known.address.ip()
 }
 
 /// Asks the agent at an address for its name, by datagram and by stream. The stream also asks for

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use swim_node::swim_core::EventKind;
+use swim_node::swim_core::{EventKind, GossipMessage, MemberState, MemberUpdate};
 use swim_node::{Event, NodeCore};
 
 use crate::network::NoFaults;
-use crate::support::{Cluster, SECOND, config};
+use crate::support::{Cluster, SECOND, addr, config, packet};
 
 const SIZE: usize = 10;
 const SEED: usize = 0;
@@ -76,4 +76,59 @@ fn leave_of_a_later_clone_needs_no_check() {
     let clone = start_clone(&mut cluster, 1, LATER);
     cluster.run(10 * SECOND);
     assert_leave_changes_nothing(&mut cluster, clone);
+}
+
+#[test]
+fn restarted_seed_ignores_the_leave_of_a_later_clone() {
+    let mut cluster = Cluster::new((0..SIZE).map(config));
+    let clone = start_clone(&mut cluster, 1, LATER);
+    cluster.run(10 * SECOND);
+    let refused = cluster.nodes.pop().unwrap();
+    let mut seed = config(SEED);
+    seed.started += LATER;
+    seed.seeds.push(addr(2).to_string());
+    cluster.nodes[SEED] = NodeCore::new(seed, cluster.now).unwrap();
+    cluster.run(3 * SECOND);
+    cluster.nodes.push(refused);
+    assert_leave_changes_nothing(&mut cluster, clone);
+}
+
+fn state_at_seed(cluster: &Cluster, name: &str) -> MemberState {
+    cluster.nodes[SEED].members().get(name).unwrap().state
+}
+
+#[test]
+fn member_behind_a_nat_passes_on_a_leave_after_a_missed_restart() {
+    let mut cluster = Cluster::unconnected((0..SIZE).map(config));
+    cluster.source_port = 40_000;
+    cluster.run(20 * SECOND);
+    let mut restarted = config(2);
+    restarted.started += LATER;
+    let restarted = NodeCore::new(restarted, cluster.now).unwrap();
+    let leave = MemberUpdate {
+        id: "n2".into(),
+        state: MemberState::Left,
+        incarnation: restarted.members().get("n2").unwrap().incarnation,
+        address: None,
+        metadata: None,
+    };
+    let mut gossip = packet(&[GossipMessage::Gossip { updates: vec![leave] }]);
+    let source = cluster.source(1);
+    cluster.nodes[SEED].handle_datagram(cluster.now, source, &mut gossip);
+    assert_eq!(state_at_seed(&cluster, "n2"), MemberState::Left);
+}
+
+#[test]
+fn moved_member_can_leave_before_it_is_admitted() {
+    let mut cluster = Cluster::new((0..SIZE).map(config));
+    let mut stranger = config(2);
+    (stranger.name, stranger.seeds) = ("stranger".into(), Vec::new());
+    cluster.nodes[2] = NodeCore::new(stranger, cluster.now).unwrap();
+    let moved = start_clone(&mut cluster, 2, LATER);
+    // The seed finds the stranger at the old address, and waits for the next join request.
+    cluster.run(SECOND / 100);
+    assert_eq!(cluster.nodes[SEED].members().get("n2").unwrap().address, addr(2));
+    cluster.nodes[moved].leave(cluster.now);
+    cluster.run(SECOND / 100);
+    assert_eq!(state_at_seed(&cluster, "n2"), MemberState::Left);
 }

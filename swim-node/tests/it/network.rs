@@ -84,6 +84,8 @@ pub(crate) struct Cluster {
     pub(crate) links: Vec<Link>,
     /// The result of a lookup of any seed that is no address.
     pub(crate) named_seed: SocketAddr,
+    /// The port from which all datagrams come. Behind a NAT, it is not the advertised one.
+    pub(crate) source_port: u16,
 }
 
 impl Cluster {
@@ -99,7 +101,13 @@ impl Cluster {
         let now = Instant::now();
         let nodes = configs.into_iter().map(|it| NodeCore::new(it, now).unwrap()).collect();
         let (events, sent, closed_links, in_flight, links) = Default::default();
-        Self { now, nodes, events, sent, closed_links, in_flight, links, named_seed: addr(0) }
+        let (named_seed, source_port) = (addr(0), addr(0).port());
+        Self { now, nodes, events, sent, closed_links, in_flight, links, named_seed, source_port }
+    }
+
+    /// Returns the address from which the datagrams of a node come.
+    pub(crate) fn source(&self, number: usize) -> SocketAddr {
+        (addr(number).ip(), self.source_port).into()
     }
 
     /// Runs the nodes on a network without faults and delays.
@@ -197,15 +205,17 @@ impl Cluster {
 
     fn receiver(&self, to: SocketAddr, faults: &mut impl Faults) -> Option<usize> {
         let is_lost = faults.loses_packet();
-        (0..self.nodes.len()).find(|&number| addr(number) == to && !is_lost)
+        let is_at = |number| addr(number) == to || self.source(number) == to;
+        (0..self.nodes.len()).find(|&number| is_at(number) && !is_lost)
     }
 
     /// Delivers a datagram, or the request of a stream and then its answer.
     pub(crate) fn deliver(&mut self, packet: Packet, faults: &mut impl Faults) {
         let (now, (from, transmit, mut bytes)) = (self.now, packet);
+        let source = self.source(from);
         faults.change(&mut bytes);
         match (self.receiver(transmit.to, faults), transmit.stream) {
-            (Some(to), None) => self.nodes[to].handle_datagram(now, addr(from), &mut bytes),
+            (Some(to), None) => self.nodes[to].handle_datagram(now, source, &mut bytes),
             (Some(to), Some(stream)) => {
                 let answer = self.nodes[to].handle_request(now, stream_source(from), &mut bytes);
                 if let Some(mut answer) = answer.map(|it| it.packet) {
