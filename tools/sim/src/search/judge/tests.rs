@@ -216,13 +216,18 @@ fn event_reaches_each_member_that_is_well() {
 
 #[test]
 fn lead_is_unclear_only_near_a_fault() {
-    for (at, leaders, is_wrong) in [(30, 0, false), (32, 0, true), (32, 2, false), (99, 2, true)] {
+    let (pause, cut) = ("20s+6s pause 0", "20s+6s drop=all 0");
+    let cases = [
+        (pause, 30, 0, false),
+        (pause, 32, 0, true),
+        (pause, 28, 2, false),
+        (pause, 30, 2, true),
+        (cut, 32, 2, false),
+        (cut, 99, 2, true),
+    ];
+    for (fault, at, leaders, is_wrong) in cases {
         let history = History { leaders: vec![(second(at), leaders)], ..formed() };
-        assert_eq!(
-            leader::judge(&schedule("20s+6s pause 0"), &history).is_some(),
-            is_wrong,
-            "{at}"
-        );
+        assert_eq!(leader::judge(&schedule(fault), &history).is_some(), is_wrong, "{fault}, {at}");
     }
 }
 
