@@ -1,7 +1,10 @@
 //! Name conflicts between two nodes, and nodes that change their address.
 
+use std::time::Duration;
+
+use crate::support::lone::Lone;
 use crate::support::{Cluster, addr, id, sized};
-use swim_core::{EventKind, MemberEvent, MemberState, Options, Reason};
+use swim_core::{EventKind, GossipMessage, MemberEvent, MemberState, Options, Reason};
 
 const N: usize = 8;
 const NAME: usize = 5;
@@ -138,4 +141,19 @@ fn quick_restart_is_reported() {
         assert_eq!(both, (Some(MemberState::Alive), Some(MemberState::Alive)), "node {at}");
         assert_eq!(cluster.node(at).stats().refuted, 0);
     }
+}
+
+#[test]
+fn ack_of_a_namesake_ends_no_absence() {
+    let pause = Duration::from_secs(600);
+    let mut lone = Lone::settled_by(4, Options::lan(), |it| it.tolerate_pause(pause));
+    (1..=4).for_each(|member| lone.silence(member));
+    lone.run(40.0);
+    assert!(lone.protocol.is_absent());
+    // A clone of this node now runs at the address of a member.
+    let (_, seq) = lone.run_to_ping_of(1);
+    lone.receive(1, GossipMessage::Ack { seq, from: id(0) });
+    lone.run(10.0);
+    assert_eq!(lone.state(0), Some(MemberState::Alive));
+    assert!(lone.protocol.is_absent());
 }
