@@ -186,17 +186,18 @@ impl Namesakes {
 
     /// Returns true if a leave is about a later process than the live member with its name, and
     /// comes from another host. This node may have refused that clone, and no longer remember it.
+    /// Returns false if a peer has accepted the leave, or if a check has found the member absent.
     fn is_leave_of_unknown_clone(&self, env: &Env, leave: &UpdateRef<'_>, packet: &Packet) -> bool {
         let Some(known) = env.protocol.record(leave.id) else { return false };
         let is_later = known.state.is_live() && has_restarted(known.incarnation, leave.incarnation);
         let is_elsewhere = packet.source.ip() != known.address.ip();
-        // A whole record, or another member's gossip, shows that a peer has admitted the process.
-        let is_admitted = leave.address.is_some()
+        // A whole record, or another member's gossip, shows that a peer has accepted the leave.
+        let is_accepted = leave.address.is_some()
             || (packet.from != known.address && env.is_validated(&packet.from));
         let has_moved = self.checks.get(&known.address).is_some_and(|check| {
             check.is_valid(env.now) && check.presence(env.now) == Presence::Absent
         });
-        is_later && is_elsewhere && !is_admitted && !has_moved
+        is_later && is_elsewhere && !is_accepted && !has_moved
     }
 
     /// Returns the answer to the join request in the current packet, if it was removed.

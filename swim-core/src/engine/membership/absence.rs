@@ -239,7 +239,8 @@ impl<P: Profile> Engine<P> {
         // a relay sends an ack for any packet of the member, which may have waited in a socket.
         let Seq::Probe(seq) = Seq::read(Seq::inquired(seq).unwrap_or(seq)) else { return };
         let is_fresh = absence.last_stale_seq < seq && seq <= self.detection.probes.last_seq;
-        // An ack with this node's name comes from a clone, and shows nothing about any member.
+        // An ack with this node's name shows nothing about any member. It comes from a clone, or
+        // from this node itself if another member had its address.
         if !is_fresh || member == self.cx.table.me || !self.cx.table.is_live(member) {
             return;
         }
