@@ -59,6 +59,7 @@ const FIXED_SEEDS: &[u64] = &[
     283_927, // A seed without a data directory learns late of the members that reject it.
     283_991, // Newcomers have taken over a sleeping suspect, and one of them reports it dead.
     287_151, // A member returns to a minority, and then restarts.
+    297_151, // The instances of a restarted member's former run end during an isolation.
 ];
 /// So many of them run without `SWIM_SWEEP`. The others take several seconds.
 const QUICK_SEEDS: usize = 4;
