@@ -121,11 +121,11 @@ fn member_behind_a_nat_passes_on_a_leave_after_a_missed_restart() {
 #[test]
 fn moved_member_can_leave_before_it_is_admitted() {
     let mut cluster = Cluster::new((0..SIZE).map(config));
-    let mut stranger = config(2);
-    (stranger.name, stranger.seeds) = ("stranger".into(), Vec::new());
-    cluster.nodes[2] = NodeCore::new(stranger, cluster.now).unwrap();
+    let mut other = config(2);
+    (other.name, other.seeds) = ("other".into(), Vec::new());
+    cluster.nodes[2] = NodeCore::new(other, cluster.now).unwrap();
     let moved = start_clone(&mut cluster, 2, LATER);
-    // The seed finds the stranger at the old address, and waits for the next join request.
+    // The seed finds another agent at the old address, and waits for the next join request.
     cluster.run(SECOND / 100);
     assert_eq!(cluster.nodes[SEED].members().get("n2").unwrap().address, addr(2));
     cluster.nodes[moved].leave(cluster.now);
