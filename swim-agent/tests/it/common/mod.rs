@@ -77,7 +77,9 @@ pub(crate) fn manual(page: &str) -> Option<String> {
         skip::skipped("a package does not have the manual");
         return None;
     }
-    Some(std::fs::read_to_string(package.join("../docs").join(page)).expect("a page of the manual"))
+    let text = std::fs::read_to_string(package.join("../docs").join(page));
+    // A checkout on Windows has other line ends.
+    Some(text.expect("a page of the manual").replace("\r\n", "\n"))
 }
 
 /// Returns the standard output of a command.
