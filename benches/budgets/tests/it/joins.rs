@@ -7,6 +7,8 @@ use allocation_counter::measure;
 use swim_cluster::swim_transport::Network;
 use swim_cluster::{Node, Options};
 
+use crate::support::stopped_clock;
+
 /// Returns the bytes that a node allocates while it asks each of `count` silent addresses.
 fn bytes_of_call(count: u16) -> u64 {
     let mut builder = tokio::runtime::Builder::new_current_thread();
@@ -18,7 +20,8 @@ fn bytes_of_call(count: u16) -> u64 {
     silent.clone().for_each(|at| network.freeze(at));
     let transport = network.bind(([10, 0, 0, 1], 7946).into()).unwrap();
     let builder = Node::builder().name("n1").options(Options { seed: Some(1), ..Options::lan() });
-    let node = runtime.block_on(builder.transport(transport).spawn()).unwrap();
+    let builder = builder.system_clock(stopped_clock).transport(transport);
+    let node = runtime.block_on(builder.spawn()).unwrap();
     let call = node.join(silent.map(|at| at.to_string()).collect());
     let call = tokio::time::timeout(Duration::from_secs(600), call);
     measure(|| assert!(runtime.block_on(call).unwrap().is_err())).bytes_total

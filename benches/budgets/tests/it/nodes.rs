@@ -103,7 +103,8 @@ fn answers_that_have_arrived_leave_the_heap() {
         runtime.block_on(async {
             let transport = network.bind(([10, 0, 0, host], 7946).into()).unwrap();
             let node = Node::builder().name(format!("n{host}")).transport(transport);
-            let node = node.join(["10.0.0.1:7946"]).spawn().await.unwrap();
+            let node =
+                node.system_clock(stopped_clock).join(["10.0.0.1:7946"]).spawn().await.unwrap();
             node.joined().await.unwrap();
             node
         })

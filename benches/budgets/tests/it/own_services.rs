@@ -13,14 +13,15 @@ use tokio::runtime::Runtime;
 use tower_service::Service as _;
 
 use crate::services::kept;
-use crate::support::is_sweep;
+use crate::support::{is_sweep, stopped_clock};
 
 fn start() -> (Runtime, Node, Catalog) {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = builder.enable_time().start_paused(true).build().unwrap();
     let (node, catalog) = runtime.block_on(async {
         let transport = Network::new().bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 1))).unwrap();
-        let node = Node::builder().name("a").transport(transport).spawn().await.unwrap();
+        let builder = Node::builder().name("a").system_clock(stopped_clock);
+        let node = builder.transport(transport).spawn().await.unwrap();
         let catalog = Catalog::start_offline(&node, None).await;
         (node, catalog)
     });

@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
 
 use crate::support::rerouted::two_addresses;
-use crate::support::{addr, alive, buffered, builder, is_sweep, over, sized, sweep};
+use crate::support::{addr, alive, buffered, builder, is_sweep, node_builder, over, sized, sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -79,7 +79,7 @@ impl Cluster {
         let (network, rules, mut nodes) = (Network::new(), Rules::default(), BTreeMap::new());
         for number in 1..=count {
             let inner = network.bind(addr(number)).unwrap();
-            let node = Node::builder()
+            let node = node_builder()
                 .name(format!("n{number}"))
                 .transport(buffered(Hooked::new(inner, BehindRules(Arc::clone(&rules)))))
                 .options(Options { seed: Some(seed), ..Options::lan() })

@@ -6,7 +6,7 @@ use swim_cluster::{EventItem, EventKind, Node, NodeBuilder, Options};
 use swim_transport::Network;
 use tokio::time::sleep;
 
-use crate::support::{Buffered, SEED, addr, buffered, sized, sweep};
+use crate::support::{Buffered, SEED, addr, buffered, node_builder, sized, sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_secs(30);
@@ -14,7 +14,7 @@ const PAUSE: Duration = Duration::from_secs(30);
 type Builder = NodeBuilder<Buffered>;
 
 fn program(network: &Network, number: u8, name: &str) -> Builder {
-    Node::builder()
+    node_builder()
         .name(name)
         .transport(buffered(network.bind(addr(number)).unwrap()))
         .options(Options { seed: Some(number.into()), boot_epoch: 1, ..Options::lan() })

@@ -10,13 +10,13 @@ use swim_cluster::{MemberState, Members, Node};
 use swim_transport::Network;
 use tokio::time::{Instant, timeout};
 
-use crate::support::addr;
+use crate::support::{addr, node_builder};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
 async fn unseeded() -> Node {
     let transport = Network::new().bind(addr(1)).unwrap();
-    Node::builder().name("n1").transport(transport).spawn().await.unwrap()
+    node_builder().name("n1").transport(transport).spawn().await.unwrap()
 }
 
 fn has_left(members: &Members) -> bool {

@@ -7,7 +7,7 @@ use swim_cluster::{Node, NodeBuilder, Options, Query};
 use swim_transport::{Direction, Faults, Faulty, Network, Protocol};
 use tokio::time::{Instant, sleep};
 
-use crate::support::{SEED, alive, sized};
+use crate::support::{SEED, alive, node_builder, sized};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -34,7 +34,7 @@ impl Cluster {
             faults.push(transport.faults());
             network.set_delay(address(number), SECOND / 1_000);
             let options = Options { seed: Some(number.into()), boot_epoch: 1, ..Options::lan() };
-            let builder = Node::builder().name(format!("n{number}")).options(options).join([SEED]);
+            let builder = node_builder().name(format!("n{number}")).options(options).join([SEED]);
             let node = configure(builder).transport(transport).spawn().await.unwrap();
             node.handle_queries("load", async move |_| Ok(vec![7; len]));
             nodes.push(node);

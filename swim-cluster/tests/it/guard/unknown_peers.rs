@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::support::{
-    Raw, SEED, addr, alive, buffered, builder, cluster, crowd, gossip_of, member, options, over,
-    sized, spawn, state, without_validation,
+    Raw, SEED, addr, alive, buffered, builder, cluster, crowd, gossip_of, member, node_builder,
+    options, over, sized, spawn, state, without_validation,
 };
 use swim_cluster::Node;
 use swim_cluster::diagnostics::Incident;
@@ -232,12 +232,12 @@ async fn check_name_conflict(bytes: [usize; 2]) {
     let network = Network::new();
     let agents = cluster(&network, 3).await;
     let other_seed =
-        Node::builder().name("n20").transport(buffered(network.bind(addr(20)).unwrap()));
+        node_builder().name("n20").transport(buffered(network.bind(addr(20)).unwrap()));
     let other_seed = other_seed.options(options(20)).spawn().await.unwrap();
     let duplicate = |(number, bytes): (u8, usize), seed: u8| {
         let options = Options { boot_epoch: number.into(), ..options(number.into()) };
         let metadata = (bytes > 0).then(|| ("note", "x".repeat(bytes)));
-        let node = Node::builder().transport(buffered(network.bind(addr(number)).unwrap()));
+        let node = node_builder().transport(buffered(network.bind(addr(number)).unwrap()));
         node.join([addr(seed).to_string()]).name("db-1").options(options).metadata(metadata).spawn()
     };
     // The second agent has the greater address and therefore keeps the name.

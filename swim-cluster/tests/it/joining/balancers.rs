@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::time::Duration;
 
-use swim_cluster::{MemberState, Node, Options};
+use swim_cluster::{MemberState, Options};
 use swim_transport::{Network, Transport};
 use tokio::io::AsyncReadExt as _;
 use tokio::time::sleep;
 
 use crate::support::rerouted::{BALANCER, balanced};
-use crate::support::{addr, buffered, options, sweep};
+use crate::support::{addr, buffered, node_builder, options, sweep};
 
 #[tokio::test(start_paused = true)]
 async fn split_heals_through_a_load_balancer() {
@@ -25,7 +25,7 @@ async fn split_heals_through_a_load_balancer() {
                 0 => 2 - number % 2,
                 _ => turn.fetch_add(1, Relaxed) % count + 1,
             };
-            let agent = Node::builder().name(number.to_string()).join([addr(BALANCER).to_string()]);
+            let agent = node_builder().name(number.to_string()).join([addr(BALANCER).to_string()]);
             let agent = agent.options(Options { seed: Some(1), ..Options::lan() });
             let agent = agent.transport(buffered(balanced(&network, number, backend)));
             agents.push(agent.spawn().await.unwrap());
@@ -52,7 +52,7 @@ async fn proxy_without_backend_is_a_seed_that_is_down() {
                 }
             }
         });
-        let agent = Node::builder().name("n1").transport(buffered(network.bind(addr(1)).unwrap()));
+        let agent = node_builder().name("n1").transport(buffered(network.bind(addr(1)).unwrap()));
         let agent = agent.options(options(1)).join([1, 2].map(|it| addr(it).to_string()));
         let agent = agent.spawn().await.unwrap();
         sleep(Duration::from_secs(11)).await;

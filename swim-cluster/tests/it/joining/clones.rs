@@ -8,7 +8,9 @@ use swim_transport::Network;
 use tokio::time::sleep;
 
 use crate::support::rerouted::{BALANCER, balanced};
-use crate::support::{addr, alive, buffered, builder, cluster, options, sized, until};
+use crate::support::{
+    addr, alive, buffered, builder, cluster, node_builder, options, sized, until,
+};
 
 /// Starts a node with the name of an agent at address 50.
 async fn namesake(network: &Network, name: &str, boot_epoch: u32, seeds: &[u8]) -> Node {
@@ -16,7 +18,7 @@ async fn namesake(network: &Network, name: &str, boot_epoch: u32, seeds: &[u8]) 
 }
 
 async fn namesake_at(network: &Network, at: u8, name: &str, boot_epoch: u32, seeds: &[u8]) -> Node {
-    let node = Node::builder().name(name).transport(buffered(network.bind(addr(at)).unwrap()));
+    let node = node_builder().name(name).transport(buffered(network.bind(addr(at)).unwrap()));
     let node = node.options(Options { boot_epoch, ..options(at.into()) });
     node.join(seeds.iter().map(|seed| addr(*seed).to_string())).spawn().await.unwrap()
 }
@@ -108,10 +110,10 @@ async fn restart_from_a_silent_host_is_no_death() {
 #[tokio::test(start_paused = true)]
 async fn restarted_member_is_not_its_own_original() {
     let network = Network::new();
-    let seed = Node::builder().name("n1").options(options(1)).crash_evidence(false);
+    let seed = node_builder().name("n1").options(options(1)).crash_evidence(false);
     let seed = seed.transport(buffered(balanced(&network, 1, || 2))).spawn().await.unwrap();
     let start = async |advertised: u8, boot_epoch| {
-        let node = Node::builder().name("n2").transport(buffered(network.bind(addr(2)).unwrap()));
+        let node = node_builder().name("n2").transport(buffered(network.bind(addr(2)).unwrap()));
         let node = node.advertise(addr(advertised)).join([addr(1).to_string()]);
         node.options(Options { boot_epoch, ..options(2) }).spawn().await.unwrap()
     };

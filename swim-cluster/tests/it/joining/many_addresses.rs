@@ -7,7 +7,7 @@ use swim_cluster::{JoinError, Node};
 use swim_transport::{MemoryTransport, Network};
 use tokio::time::timeout;
 
-use crate::support::{SEED, addr, buffered, options, spawn};
+use crate::support::{SEED, addr, buffered, node_builder, options, spawn};
 
 /// Hosts that accept connections and never answer, beside the running node at [`SEED`].
 struct Hosts {
@@ -36,7 +36,7 @@ impl Hosts {
     async fn start(&self, seeds: Vec<String>) -> Node {
         let ips: Vec<_> = self.silent.iter().map(SocketAddr::ip).collect();
         let transport = buffered(self.network.bind(addr(2)).unwrap());
-        let builder = Node::builder().name("n2").transport(transport).options(options(2));
+        let builder = node_builder().name("n2").transport(transport).options(options(2));
         let builder = builder.resolve_hosts(move |_| std::future::ready(Ok(ips.clone())));
         builder.join(seeds).spawn().await.unwrap()
     }

@@ -11,7 +11,7 @@ use swim_cluster::{EventItem, ForceLeaveError, MemberState, Node, Options};
 use swim_transport::{Direction, Faults, Faulty, Network, Protocol};
 use tokio::time::{Instant, sleep};
 
-use crate::support::{SEED, addr, alive, buffered, builder, sized, state, until};
+use crate::support::{SEED, addr, alive, buffered, builder, node_builder, sized, state, until};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The time within which a rejected member must say so.
@@ -68,7 +68,7 @@ impl Cluster {
             faults.block_protocol(Protocol::Udp, Direction::Both);
         }
         let (seed, boot_epoch) = (Some(self.starts.into()), self.starts);
-        let mut node = Node::builder()
+        let mut node = node_builder()
             .name(name)
             .transport(buffered(transport))
             .options(Options { seed, boot_epoch, ..Options::lan() })

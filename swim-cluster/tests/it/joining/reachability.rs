@@ -16,8 +16,8 @@ use tokio::time::Instant;
 use crate::guard::admission::Log;
 use crate::support::rerouted::{BALANCER, balanced};
 use crate::support::{
-    Buffered, Raw, SEED, addr, alive, buffered, builder, cluster, hosts, options, over, spawn,
-    state,
+    Buffered, Raw, SEED, addr, alive, buffered, builder, cluster, hosts, node_builder, options,
+    over, spawn, state,
 };
 
 /// January 2070, in seconds since 1970.
@@ -280,7 +280,7 @@ async fn older_member_completes_join_after_rejection() {
     let _full = builder(&network, 1).max_members(1).spawn().await.unwrap();
     let agent = spawn(&network, 2).await;
     assert_eq!(unreached(&agent).await.reason, UnreachedReason::TableFull);
-    let older = Node::builder().name("n3").transport(buffered(network.bind(addr(3)).unwrap()));
+    let older = node_builder().name("n3").transport(buffered(network.bind(addr(3)).unwrap()));
     let older = older.codec(Older(ProtobufCodec::new("swim").unwrap())).options(options(3));
     let _older = older.spawn().await.unwrap();
     agent.join(vec![addr(3).to_string()]).await.unwrap();
@@ -324,7 +324,7 @@ async fn agent_behind_load_balancer_becomes_ready() {
     let _members = cluster(&network, BALANCED).await;
     let streams = AtomicU8::new(0);
     let transport = balanced(&network, 200, move || 1 + streams.fetch_add(1, Relaxed) % BALANCED);
-    let agent = Node::builder().name("n200").transport(buffered(transport)).options(options(99));
+    let agent = node_builder().name("n200").transport(buffered(transport)).options(options(99));
     let agent = agent.join([addr(BALANCER).to_string()]).spawn().await.unwrap();
     let start = Instant::now();
     ready(&agent).await;

@@ -8,14 +8,14 @@ use swim_cluster::{Node, NodeBuilder, SpawnError};
 use swim_core::MemberState;
 use swim_transport::Network;
 
-use crate::support::{Buffered, addr, alive, buffered, cluster_of, options, state};
+use crate::support::{Buffered, addr, alive, buffered, cluster_of, node_builder, options, state};
 
 /// Time in which every failed member is contacted several times.
 const WHILE: Duration = Duration::from_secs(300);
 
 /// Starts an agent at `addr(number)` that joins only through these seeds.
 fn agent(network: &Network, number: u8, name: &str, seeds: &[u8]) -> NodeBuilder<Buffered> {
-    Node::builder()
+    node_builder()
         .name(name)
         .transport(buffered(network.bind(addr(number)).unwrap()))
         .options(options(number.into()))

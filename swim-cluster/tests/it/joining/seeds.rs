@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::support::rerouted::{Balanced, balanced};
-use crate::support::{Buffered, addr, alive, buffered, builder, options, over};
+use crate::support::{Buffered, addr, alive, buffered, builder, node_builder, options, over};
 use swim_cluster::{Node, NodeBuilder};
 use swim_core::Options;
 use swim_transport::{Faulty, Network, Transport};
@@ -215,7 +215,7 @@ async fn new_seeds_replace_the_former_ones() {
     for (former, delay) in [(&[][..], 30), (&[4], 0), (&[4], 30), (&[2, 4], 30)] {
         let network = Network::new();
         let start = async |number: u8, seeds: &[u8]| {
-            let node = Node::builder().name(format!("n{number}")).options(lan(number));
+            let node = node_builder().name(format!("n{number}")).options(lan(number));
             let node = node.join(seeds.iter().map(|it| addr(*it).to_string()));
             node.transport(buffered(network.bind(addr(number)).unwrap())).spawn().await.unwrap()
         };
@@ -247,13 +247,13 @@ async fn joins_despite(node: &Node, lists: &[Vec<String>]) -> bool {
 #[tokio::test(start_paused = true)]
 async fn same_seeds_do_not_restart_the_join() {
     let network = Network::new();
-    let first = Node::builder().name("n1").transport(network.bind(addr(1)).unwrap());
+    let first = node_builder().name("n1").transport(network.bind(addr(1)).unwrap());
     let first = start(first, 1, 2).await;
     let reordered = [2, 1, 2].map(|number| addr(number).to_string()).to_vec();
     assert!(joins_despite(&first, &[seeds(2), reordered]).await);
 
     let slow =
-        Node::builder().name("n3").options(lan(3)).join(["seed:7946"]).resolve_hosts(async |_| {
+        node_builder().name("n3").options(lan(3)).join(["seed:7946"]).resolve_hosts(async |_| {
             sleep(Duration::from_secs(3)).await;
             Ok(vec![addr(1).ip()])
         });

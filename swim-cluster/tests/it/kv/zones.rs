@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::support::{buffered, sized, sweep};
+use crate::support::{buffered, node_builder, sized, sweep};
 use swim_cluster::{Node, Options};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
@@ -28,7 +28,7 @@ impl Zones {
         for number in 0..members {
             let options = Options { seed: Some(number as u64), boot_epoch: 1, ..Options::lan() };
             let zone = (number % count > 0).then(|| ("zone", (number % count).to_string()));
-            let builder = Node::builder().name(format!("n{number}")).options(options);
+            let builder = node_builder().name(format!("n{number}")).options(options);
             let builder =
                 builder.metadata(zone).transport(buffered(network.bind(address(number)).unwrap()));
             network.set_delay(address(number), SECOND / 500);

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::support::{addr, alive, buffered, builder, hosts, is_sweep, options};
+use crate::support::{addr, alive, buffered, builder, hosts, is_sweep, node_builder, options};
 use swim_cluster::state::{self, Standing};
 use swim_cluster::{Node, SaveError, SpawnError};
 use swim_core::Options;
@@ -120,7 +120,7 @@ async fn member_that_left_during_downtime_is_not_missing() {
 async fn start_saved(network: &Network, place: &Path, number: u8, seeds: Option<&str>) -> Node {
     let transport = network.bind(addr(number)).expect("a free address");
     let name = format!("n{number}");
-    let agent = Node::builder().name(&name).transport(buffered(transport)).join(seeds);
+    let agent = node_builder().name(&name).transport(buffered(transport)).join(seeds);
     let agent = agent.options(options(number.into())).data_dir(place.join(&name));
     agent.spawn().await.expect("an agent")
 }

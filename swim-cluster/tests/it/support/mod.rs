@@ -14,7 +14,8 @@ pub(crate) mod skip;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::sync::LazyLock;
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::BytesMut;
 use swim_cluster::access::Subnet;
@@ -38,6 +39,22 @@ pub(crate) fn options(seed: u64) -> Options {
     Options { seed: Some(seed), boot_epoch: 1, ..Options::local() }
 }
 
+/// A system clock that keeps pace with the runtime's time. The real one goes on while virtual time
+/// stands still, as on a busy machine. A node takes that for a sleep of its host.
+pub(crate) fn runtime_clock() -> SystemTime {
+    static ORIGIN: LazyLock<(Instant, SystemTime)> =
+        LazyLock::new(|| (Instant::now(), SystemTime::now()));
+    let (origin, system_origin) = *ORIGIN;
+    let now = tokio::time::Instant::now().into_std();
+    // A paused runtime can be behind the origin. One of the two differences is zero.
+    system_origin + now.duration_since(origin) - origin.duration_since(now)
+}
+
+/// Returns the default builder, with a system clock that suits virtual time.
+pub(crate) fn node_builder() -> NodeBuilder {
+    Node::builder().system_clock(runtime_clock)
+}
+
 /// Builds agent `n<number>` at `addr(number)`. All but the first one join through the first one.
 pub(crate) fn builder(network: &Network, number: u8) -> NodeBuilder<Buffered> {
     let transport = network.bind(addr(number)).expect("a free address");
@@ -47,7 +64,7 @@ pub(crate) fn builder(network: &Network, number: u8) -> NodeBuilder<Buffered> {
 /// Builds the same agent over any transport, whose streams become [`Buffered`].
 pub(crate) fn over<T: Transport>(transport: T, number: u8) -> NodeBuilder<Buffered<T>> {
     let seeds = (number != 1).then_some(SEED);
-    Node::builder()
+    node_builder()
         .name(format!("n{number}"))
         .transport(buffered(transport))
         .options(options(number.into()))
@@ -271,7 +288,7 @@ pub(crate) fn member(name: &str, address: SocketAddr) -> Member {
         state: MemberState::Alive,
         incarnation: 1 << 32,
         metadata: HashMap::new(),
-        last_update: std::time::Instant::now(),
+        last_update: Instant::now(),
     }
 }
 
