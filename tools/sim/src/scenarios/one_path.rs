@@ -24,7 +24,7 @@ pub(super) static ONE_PATH: Scenario = Scenario {
 };
 
 const WARM_UP: Duration = Duration::from_secs(20);
-/// Long enough for all verdicts, and for the longest pause between two reconnects.
+/// Long enough for all verdicts, and for the backoff of reconnects to reach its limit.
 const SPLIT: Duration = Duration::from_secs(120);
 const LIMIT: Duration = Duration::from_secs(3_600);
 /// Maximum cluster size for a split into halves, which takes long to simulate.
