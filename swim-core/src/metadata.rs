@@ -210,11 +210,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig {
-            rng_seed: proptest::test_runner::RngSeed::Fixed(1),
-            ..ProptestConfig::default()
-        })]
-
         #[test]
         fn metadata_equals_a_map(pairs in prop::collection::vec(("[aä]{0,2}", "[aä]{0,2}"), 0..9)) {
             let metadata = Metadata::from_iter(pairs.iter().map(|(k, v)| (&**k, &**v)));

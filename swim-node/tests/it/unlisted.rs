@@ -3,7 +3,6 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use swim_node::stored::{Place, Standing, Stored};
 use swim_node::swim_wire::{Codec as _, ExtensionFrame, ProtobufCodec};
 use swim_node::{Config, NodeCore};
@@ -191,7 +190,7 @@ fn frames() -> impl Strategy<Value = Vec<u8>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
     #[test]
     fn no_frame_causes_a_panic(frames in prop::collection::vec(frames(), 20)) {

@@ -1,7 +1,6 @@
 //! Tests of the kinds that travel in sequence numbers. Released agents send and expect these bytes.
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use swim_core::{Kind, MessageRef, Seq};
 
 use crate::common::{decode, packet};
@@ -45,7 +44,7 @@ fn seq() -> impl Strategy<Value = u64> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_024, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 1_024, ..ProptestConfig::default() })]
 
     #[test]
     fn sequence_numbers_survive_a_round_trip(seq in seq()) {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use swim_cluster::{Node, Options};
 use swim_transport::{Faults, Faulty, Network};
 use tokio::time::sleep;
@@ -148,7 +147,7 @@ async fn run(steps: Vec<Step>) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: sweep(0..10).count() as u32, rng_seed: RngSeed::Fixed(1), max_shrink_iters: 50, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: sweep(0..10).count() as u32, max_shrink_iters: 50, ..ProptestConfig::default() })]
 
     #[test]
     fn readers_see_whole_versions_and_converge(steps in prop::collection::vec(step(), 60)) {
