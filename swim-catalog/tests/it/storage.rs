@@ -10,7 +10,7 @@ use swim_catalog::{Catalog, CatalogError, Check, Service, Status};
 use swim_cluster::Node;
 use swim_cluster::kv::Limits;
 use swim_cluster::swim_transport::Network;
-use tokio::task::{JoinSet, spawn_blocking, yield_now};
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{advance, sleep};
 
 use crate::support::{SECOND, address, node, until};
@@ -202,10 +202,11 @@ fn memory_and_disk_agree_after_a_hang() {
 async fn abandoned_change_is_completed() {
     let directory = directory("abandoned");
     let catalog = start(&directory).await;
+    // The call is polled only once. A fast disk could answer before a second poll.
     tokio::select! {
         biased;
         _ = catalog.register(Service::new("web", 1)) => panic!("it needs the disk"),
-        () = yield_now() => {}
+        () = std::future::ready(()) => {}
     }
     until(|| shown(&catalog) == ["web passing"]).await;
     assert_eq!(restarted(&directory).await, ["web passing"]);
