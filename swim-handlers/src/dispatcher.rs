@@ -383,6 +383,8 @@ impl Dispatcher {
     }
 
     /// Gives the commands time to finish, then sends them SIGTERM. Dropping this kills the rest.
+    ///
+    /// Waiting user events and queries are dropped at once. Only member events still start.
     pub(super) async fn stop(mut self) {
         let mut dropped: Vec<u64> =
             self.runners.iter_mut().map(|it| it.queue.drop_others()).collect();

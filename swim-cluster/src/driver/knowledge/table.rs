@@ -1,6 +1,64 @@
-//! Chooses the row of the table of answers in `docs/internals/restarts.md`.
+//! Chooses the row of the table of answers, which says what clients get while a node may lack
+//! members or keys.
 //!
-//! An error lasts only as long as more waiting could teach the node something.
+//! A lasting error hides all changes from a load balancer. So an error lasts only as long as more
+//! waiting could teach the node something.
+//!
+//! # The table of answers
+//!
+//! The judges in `tools/driver-faults` and `tools/lab/strain` cite these rows by their numbers.
+//!
+//! An *error* is SERVFAIL in DNS, and status 503 in the APIs for Prometheus and Consul. *Lists* are
+//! the targets for Prometheus, and Consul's lists of all services, nodes or checks. A *seed* is an
+//! agent that is in its own `join`, or has no `join`. Rows 2 to 6 are about a restart with a data
+//! directory.
+//!
+//! **Row 1: The agent joins, and fetches the services of the others.** Clients get an error, for a
+//! service by name and for lists.
+//!
+//! **Row 2: A peer knows the cluster.** Clients get that peer's answer, and that peer's lists.
+//!
+//! **Row 3: A former member is late, and no peer knows the cluster, as after a power loss.** For a
+//! service by name, clients get the known healthy instances, marked as stale. Without one, they get
+//! an error. For lists, they get an error until the wait for former members ends.
+//!
+//! **Row 4: The agent cannot join: it is no seed and finds nobody, or a seed rejects it.** After 10
+//! s, clients get the agent's own healthy instances, marked as stale. Without one, they get an
+//! error. For lists, they get an error until the agent joins.
+//!
+//! **Row 5: A seed finds nobody, and has not given up yet.** After 10 s, clients get the seed's own
+//! healthy instances, marked as stale. Without one, they get an error. For lists, they get an
+//! error.
+//!
+//! **Row 6: A seed finds nobody, and has given up.** Clients get the seed's own healthy instances,
+//! or else the last known ones of dead members. For an unknown name, DNS gives an error, and
+//! Consul's API an empty answer. The lists have the seed's own instances.
+//!
+//! **Row 7: The agent has been isolated for a minute, or for a longer `tolerate_pause`.** DNS and
+//! `?passing` give only the agent's own instances, if one fits. Otherwise the agent answers from
+//! the data that it has. The lists have the data that the agent has.
+//!
+//! # The terms of the table
+//!
+//! **A peer knows the cluster** if it awaits nobody, and has been in the cluster for
+//! `tolerate_pause`, at least for 10 s. It needs no such time if it knows of the death or leave of
+//! each late member. An agent that has found such a peer counts as one too. A peer passes on no
+//! unconfirmed suspect, as after its own absence, so the agent's lists lack the services of those
+//! suspects. The rules are in `unlisted/questions.rs` of `swim-node`.
+//!
+//! **A seed gives up** after two minutes, or after a longer `tolerate_pause`, if other members were
+//! live at its stop. It gives up after 10 s if they were all dead or missing. It cannot know
+//! whether it is cut off or all other hosts have failed, so it marks all answers as stale. That
+//! ends when the other members have expired after `failed_retention`. A sole seed with a wrong key
+//! gives up too, because no other seed rejects it. If all others had left or expired, the seed is a
+//! cluster of its own, and its answers are not stale.
+//!
+//! **The fetch** of row 1 can end early. After 10 s, a restarted agent that has fetched from one
+//! peer serves the healthy instances that it knows. One that reaches members and can fetch from
+//! none of them keeps giving errors.
+//!
+//! Row 3 also applies while the services of a live member are unknown. `key_wait.rs` limits that
+//! time, and the time of the fetch.
 
 use std::time::Duration;
 
@@ -170,7 +228,7 @@ mod tests {
         let deserted = |time| Situation { has_peers: false, ..joined(time, Fetched::Nothing) };
         let isolated = |time| Situation { isolation: Some(seconds(time)), ..new };
         let long_pause = |it| Situation { tolerated_pause: seconds(600), ..it };
-        // The numbers are those of the table in `docs/internals/restarts.md`.
+        // The numbers are those of the table at the top of this file.
         let rows = [
             (1, Fetching, new, Fetching),
             (1, Fetching, late(60, Fetched::Nothing), Fetching),

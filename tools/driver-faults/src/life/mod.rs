@@ -1,7 +1,7 @@
 //! Tests the answers that clients get while a cluster shrinks, reboots and moves.
 //!
 //! `draw` makes a `Plan` from a seed, and `run` records what clients see of it. `judge` compares
-//! that with the table of answers in `docs/internals/restarts.md`.
+//! that with the table of answers in `swim-cluster/src/driver/knowledge/table.rs`.
 
 mod draw;
 mod history;

@@ -1,4 +1,5 @@
-//! The situations and the times of the manual's table of answers.
+//! The situations and the times of the table of answers, which is in
+//! `swim-cluster/src/driver/knowledge/table.rs`.
 
 use super::agent::Agent;
 use crate::life::plan::Plan;
