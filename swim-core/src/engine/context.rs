@@ -189,6 +189,7 @@ impl<P: Profile> Context<P> {
     }
 
     /// Returns true if `deaf_guard` is on, and enough others are live that silence means isolation.
+    /// With fewer, it is likely enough that they have really failed.
     pub(crate) fn guards_against_isolation(&self) -> bool {
         self.config.mechanisms.deaf_guard && self.table.others() >= MIN_OTHERS
     }

@@ -4,6 +4,8 @@
 //! end. So it asks a member for a ping. If that fails, the node withholds its own record, and stays
 //! dead for the others. A few members may be behind the same firewall, and their pings show
 //! nothing.
+//!
+//! In a cluster of two, the outgoing firewall of the other member looks like a closed port too.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -6,6 +6,13 @@
 //! Members that were cut off report everybody dead when they return, and the others do not accept
 //! that. An outage of this node is no death either, until somebody says so. A node is *absent* from
 //! the end of a long time without acks until the next ack.
+//!
+//! A node in a minority cannot know that it was not the one cut off. So when half of the cluster or
+//! more returns from the dead without a restart, the members that stayed step back. Even a group
+//! that has kept its own quorum then has no leader for `stable_for`.
+//!
+//! With `expected` 1, a node leads while it is isolated. The others may have had a leader too, so
+//! it gives up the lead for about `stable_for` when a member reaches it.
 
 use std::time::{Duration, Instant};
 

@@ -8,6 +8,9 @@
 //!
 //! Only unknown members count. Updates about known ones are always gossiped, because a comparison
 //! does not reveal suspicions.
+//!
+//! A node that can neither accept nor open streams can miss members of a burst, in a cluster of
+//! more than about 250. It catches up when streams pass again.
 
 use super::Gossiper;
 use crate::config::{Config, Timers};

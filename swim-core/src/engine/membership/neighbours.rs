@@ -27,7 +27,7 @@ fn wanted_count(others: usize) -> usize {
 }
 
 impl Neighbours {
-    /// Returns true if all `others` can be neighbours at once.
+    /// Returns true if all `others` can be neighbours at once, as in clusters of up to 13 members.
     pub(crate) fn can_hold(others: usize) -> bool {
         others <= 2 * wanted_count(others)
     }

@@ -7,6 +7,9 @@
 //! Members give a name away only while its owner does not answer. So a node takes such a record for
 //! its replacement only after it was out of touch, and until members probe it again. Once it has
 //! given way, it does so for as long as the replacement's record keeps arriving.
+//!
+//! A forged record that arrives in that time is not refuted either. It stands until the members
+//! declare its address dead.
 
 use super::Membership;
 use super::incarnation::{RESTART, boot_epoch};

@@ -24,6 +24,7 @@ pub(super) const MAX_BODIES: usize = 8_192;
 pub(super) const MAX_BYTES: usize = 4 << 20;
 pub(super) const OVERHEAD: usize = 200;
 /// The limits for bodies that members still need, after many have sent at the same moment.
+/// They suffice for about 450 members that send 60 kB each. Beyond that, events can be lost.
 pub(super) const MAX_BURST_BODIES: usize = MAX_IDS;
 pub(super) const MAX_BURST_BYTES: usize = 32 << 20;
 

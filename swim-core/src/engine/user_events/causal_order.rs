@@ -5,6 +5,9 @@
 //! An event whose predecessors are missing is held back until they arrive or a timeout ends.
 //! A `Notice` is an event, and a `Stamp` is its ID. The methods of `UserEvents` return the events
 //! that they deliver, and the engine hands these to the user.
+//!
+//! An event names at most `MAX_AFTER` predecessors. If more members send at the same time, it can
+//! overtake those that it does not name.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -18,7 +18,8 @@ use crate::rng::SwimRng;
 use crate::time::Time;
 use crate::wire_size;
 
-/// Maximum number of datagrams to one member in a round.
+/// Maximum number of datagrams to one member in a round. With the default gossip interval, a member
+/// then gets at most 400 a second, which leaves much room below its rate limit.
 const MAX_DATAGRAMS: usize = 8;
 /// About the number of events in a datagram. While more wait, the next round starts before the
 /// gossip interval ends.
@@ -244,6 +245,7 @@ impl<P: Profile> Engine<P> {
         }
         // Most members take an excluded node for dead, and drop its events. It cannot know which do
         // not, so it sends to all. That takes two passes, because some rounds have other targets.
+        // With the default settings, this costs about 150 datagrams a second.
         if self.membership.is_excluded {
             let to_all = (2 * SENT).saturating_mul(others as u32).min(MOST_SENT);
             weight = weight.max(to_all);

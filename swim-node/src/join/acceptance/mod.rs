@@ -3,6 +3,9 @@
 //!
 //! [`phases`] decides, from the [`probers`] and the answers of a [`poll`]. This file gives it the
 //! facts of the node, and sends its questions. A node that the cluster rejects is *outside*.
+//!
+//! The questions go by stream, so the node notices nothing while TCP is blocked. In a cluster of
+//! two, a rejection by `admit` shows only in the log of the other member.
 
 mod phases;
 mod poll;

@@ -7,6 +7,10 @@
 //! - Another name counts like a refusal. Only packets with the member's name disprove that.
 //! - A packet without a name starts the check again. It counts for the member at the end of that
 //!   check, unless another name has answered.
+//!
+//! The old name stays for the whole tolerated pause if the successor cannot answer, as with another
+//! cluster name or key. It also stays if there is no sign: after a stop for a restart, after a
+//! power cut, behind a proxy, or with `crash_evidence` off.
 
 use super::Connection;
 use crate::engine::Engine;

@@ -9,6 +9,8 @@
 //!
 //! One answer by stream switches one member to streams, because a mistake costs only a stream or
 //! two. A packet loss of 20 % switches all members one time in a thousand.
+//!
+//! If the network also drops many TCP packets, a running member may be listed as dead for a second.
 
 use std::time::Duration;
 

@@ -60,6 +60,9 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
 
     /// Records that another member has reported the death of a suspect. This node's own outages
     /// then count as silence too, so the timer is set again. A local suspicion starts its pause.
+    ///
+    /// A node that has joined late still waits its own pause, because the report may be the old
+    /// verdict of a rack that was cut off.
     pub(crate) fn record_other_verdict(&mut self, now: Time, member: MemberIdx) {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
         let is_first = !suspicion.has_other_verdict;
