@@ -29,9 +29,9 @@ impl Node {
     /// # }
     /// ```
     ///
-    /// Lost packets are repeated, and the handler runs at most once in each run of the member.
-    /// Requests that are open at the same time can overtake each other. If the future is dropped,
-    /// the handler may run all the same.
+    /// Lost packets are repeated, also over a stream if datagrams get no answer. The handler runs
+    /// at most once in each run of the member. Requests that are open at the same time can overtake
+    /// each other. If the future is dropped, the handler may run all the same.
     ///
     /// # Errors
     /// [`RequestError`] says after which errors the handler has not run.
