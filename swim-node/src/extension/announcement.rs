@@ -1,7 +1,8 @@
 //! A node announces its extensions in a reserved key of its metadata.
 //!
 //! So a member's extensions are known as soon as the member is, at no cost while the cluster is
-//! idle. Older agents pass the key on like any other.
+//! idle. Older agents pass the key on like any other. The key is `swim.ext`, and is hidden from
+//! users. It also announces links, requests, and keys and values.
 
 use swim_core::{Member, MemberRecord, Options};
 use swim_wire::{Codec, ExtensionFrame};
