@@ -88,7 +88,8 @@ impl Node {
     /// This node's own snapshot shows the change when the call returns, and those of the others a
     /// moment later, in [`MemberInfo::is_standby`]. Watches wake for it, but it causes no event and
     /// is never stored. Afterwards, the node waits for `stable_for` before it takes the lead from
-    /// another member. A [leave](Self::leave) that has begun keeps the standby.
+    /// another member. If all others are in standby, it leads at once. A [leave](Self::leave) that
+    /// has begun keeps the standby.
     ///
     /// Members before 0.8.0 still give the node keys. Those of 0.6.0 and 0.7.0 pass it over as the
     /// leader for `stable_for` after each change.
@@ -134,7 +135,7 @@ impl LeaderWatch {
     /// Let `keep` read metadata, and use [standby](Node::set_standby) for a member that is not
     /// ready. A rejected member does not count for the quorum, and a restarted one has no keys at
     /// first. So with a filter on keys, restarts of other members can interrupt the lead for up to
-    /// `stable_for`.
+    /// `stable_for`. A change of a key can also leave two leaders for a second.
     ///
     /// The watch asks `keep` again for each member when the members change, and when its results
     /// are a second old. The lead follows its results without a wait for `stable_for`. If `keep`

@@ -56,7 +56,8 @@ impl Node {
     ///
     /// The other members take the stop for a pause: they suspect the node, and keep its services.
     /// They report it dead if it stays away for the [tolerated pause](crate::NodeBuilder::tolerate_pause).
-    /// Its other keys end with the restart.
+    /// Its other keys end with the restart. Unlike a leave, the stop does not put the node in
+    /// standby, so the node keeps its keys of the ring.
     ///
     /// # Errors
     /// The node has already stopped.
