@@ -6,6 +6,10 @@
     tools/strain.py --minutes 60 --jobs 3 --keep runs   # random seeds; keeps logs and histories
     tools/strain.py --check runs/*/history.jsonl        # checks again, without agents
 
+HAProxy, DNS clients and blocking queries follow the agents' services, while an operator's commands
+change them. A seed picks the transport, the number of services and keys, and a minute of faults
+that overlap. The modules of `lab/strain/checker` then check what each client and handler got.
+
 Needs iproute2, nftables, HAProxy, and either root or user namespaces.
 
 Each violation comes with a timeline and the command that repeats its schedule. The agents' own

@@ -3,6 +3,10 @@
 //!
 //! `fuzzers/` has the programs that call them from libFuzzer. `tests/` replays the inputs that
 //! they kept.
+//!
+//! The targets `node`, `requests`, `inquiry` and `kv` share the packet loop of
+//! `swim-node/tests/it/network.rs`. They have at most four members, so `kv` cuts pages to a few
+//! members each, and the table of links never fills.
 #![forbid(unsafe_code)]
 
 mod agent;

@@ -1,5 +1,8 @@
 //! Draws a plan from a seed: a cluster forms, and random steps follow after short or long gaps.
 //!
+//! Hosts leave, crash, lose power and are cut off. They stay away, or return with a new address, a
+//! new name, a wrong key or the seed of a second cluster.
+//!
 //! Any change here gives the fixed seeds other plans. So the plans of `absence` and `foreign` have
 //! their own seeds.
 
