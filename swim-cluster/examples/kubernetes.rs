@@ -21,7 +21,8 @@ use swim_cluster::keys::{Keys, Mode};
 use tokio::net::TcpListener;
 
 /// A pod of a Deployment never returns under its name. By default it would be listed as dead for a
-/// day. Kubernetes replaces the pods of a lost node after about this time.
+/// day. Kubernetes replaces the pods of a lost node after about this time. The pod needs no data
+/// directory either.
 const FAILED_RETENTION: Duration = Duration::from_secs(5 * 60);
 
 #[tokio::main(flavor = "current_thread")]

@@ -8,6 +8,7 @@ import subprocess
 from kubernetes_lib.images import BUSYBOX
 from kubernetes_lib.namespace import Namespace, Pod, until
 from lib.cargo import ROOT
+from lib.manual import block
 from lib.releases import RELEASES, Release
 
 HELM_INSTALL = "registry.example/swim\nkubectl rollout status statefulset/swim"
@@ -96,7 +97,7 @@ def upgrade(namespace: Namespace) -> None:
     until("its log names the cluster", lambda: f"swim.{namespace.name}" in namespace.run(logs))
     assert [it.uid for it in namespace.pods()[:2]] == [it.uid for it in old[:2]]
 
-    namespace.follow("sed 's/cluster=")
+    namespace.run(block("../CHANGELOG", "sed 's/cluster="))
     for pod in namespace.until_formed(3):
         assert info(namespace, pod, "cluster") == "swim"
         assert info(namespace, pod, "version") != OLD_RELEASE.version

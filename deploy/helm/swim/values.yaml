@@ -2,7 +2,8 @@
 # with the prefix `swim-` unless the release's name begins with `swim`. NAME is that name.
 # It can have 52 characters, and no dot.
 
-# A parent chart can use `enabled` as its condition. A default here would override its tags.
+# A parent chart can give this dependency `condition: swim.enabled`. A default for `enabled` here
+# would override its tags.
 
 image:
   repository: registry.example/swim
@@ -14,16 +15,22 @@ image:
   pullSecrets: []
 
 # A StatefulSet runs `replicas` agents with volumes. A DaemonSet runs one agent on each node.
+# Scaling down deletes the volumes of the removed pods, each of which would occupy `storage.size`.
+# A new pod stays unready while no other seed answers, so a rollout stops at the first pod that
+# reaches nobody. A single replica still becomes ready, and a running pod stays ready.
 kind: StatefulSet
 replicas: 3
 
 # Name of the cluster. Default: NAME.NAMESPACE. Existing volumes refuse another name.
+# DNS caches can lead an agent to an IP that now belongs to a pod of another namespace. Two clusters
+# with the same name and key would then merge. A name has at most 64 bytes.
 cluster: ""
 # The DNS domain of Kubernetes, for the full name of the seed. "" leaves only the short name, which
 # needs `ndots` of 3 or more.
 clusterDomain: cluster.local
 
 # How long a dead member stays listed and raises alerts. SwimMembersMissing needs more than 5m.
+# The member of a failed node may never return, and the agent's default would alert for a day.
 failedRetention: 15m
 
 # Secrets that you manage, with the keys `keyring` and `token`. The defaults are NAME-keyring and
@@ -33,11 +40,15 @@ existingSecrets:
   token: ""
 
 # Further flags of `swim agent`, and names of further Secrets whose keys become files in /etc/swim.
+# A flag such as --kv-total-limit=64MiB overrides the chart's default. Do not repeat --cluster,
+# --name, --bind, --data-dir, the listeners, or the files of the key and the token.
 extraArgs: []
 extraSecrets: []
 
 # The Service NAME-client leads to the HTTP API and the DNS server of ready agents. A DaemonSet
-# always has it, and there it leads to the agent on the client's node.
+# always has it, and there it leads to the agent on the client's node. With this Service and
+# Kubernetes 1.30, a terminating pod of a StatefulSet keeps serving for 5 s, so that a rollout
+# refuses no client.
 clientService:
   enabled: false
 
