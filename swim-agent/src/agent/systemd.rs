@@ -25,7 +25,8 @@ static STATUS: Mutex<Status> =
     Mutex::new(Status { membership: "joining the cluster", last_reload: None });
 
 /// Reports the start, and then feeds the watchdog as long as the protocol task responds. The
-/// watchdog's limit is raised if it would end a pause that the cluster tolerates.
+/// watchdog's limit is raised if it would end a pause that the cluster tolerates. It is never
+/// lowered, and `WatchdogSec=0` keeps the watchdog off.
 ///
 /// The start does not wait for the join. systemd would otherwise kill an agent whose seeds are
 /// down, and the boot of its host would wait for them.
