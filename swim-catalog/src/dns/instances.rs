@@ -15,15 +15,13 @@ use hickory_proto::rr::RecordType;
 use rand::seq::SliceRandom as _;
 use rand_pcg::Pcg64;
 
-use super::names::{Domain, encode};
+use super::names::{Domain, MAX_NAME, encode};
 use super::reply::{POINTER_RANGE, QUESTION, RECORD, Reply, Section, pointer};
 use crate::view::listing::Listing;
 use crate::view::selection::Family;
 
 /// Bytes of the priority, the weight and the port in an SRV record.
 const SRV_NUMBERS: usize = 6;
-/// Size limit of a name, in bytes (RFC 1035, section 2.3.4).
-const MAX_NAME: usize = 255;
 
 /// Writes the records for one client.
 pub(super) struct Records<'a> {
@@ -56,9 +54,9 @@ impl Resolved<'_> {
     }
 
     /// Returns the name that leads to its addresses.
-    fn target(&self, domain: &Domain) -> Vec<u8> {
+    fn target(&self, domain: &Domain, datacenter: &str) -> Vec<u8> {
         match self.listing.ip {
-            Some(ip) => domain.target(self.listing, ip),
+            Some(ip) => domain.target(self.listing, ip, datacenter),
             None => encode(self.host_name().as_slice()),
         }
     }
@@ -110,6 +108,7 @@ impl Records<'_> {
         reply: &mut Reply,
         found: &[Resolved<'_>],
         domain: &Domain,
+        datacenter: &str,
     ) -> bool {
         // No record is so short, so at least one of these does not fit.
         let too_many = reply.room() / (QUESTION.len() + RECORD + SRV_NUMBERS) + 1;
@@ -120,7 +119,7 @@ impl Records<'_> {
         );
         let (mut targets, mut room) = (Vec::with_capacity(ranked.len()), reply.room());
         for instance in &ranked {
-            let name = instance.target(domain);
+            let name = instance.target(domain, datacenter);
             let size = QUESTION.len() + RECORD + SRV_NUMBERS + name.len();
             let Some(rest) = room.checked_sub(size) else { break };
             room = rest;

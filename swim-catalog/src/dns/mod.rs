@@ -8,7 +8,8 @@
 //! | `HEX.addr.swim` | the address with these digits, as the target of an SRV record |
 //! | `ns.swim` | the address at which the server was asked |
 //!
-//! As in Consul, the name of the cluster may stand before the domain: `web.service.dc1.swim`.
+//! As in Consul, the name of the cluster may stand before the domain: `web.service.dc1.swim`. The
+//! `node` and `addr` targets of the answer then have it too.
 
 mod hosts;
 mod instances;

@@ -10,6 +10,8 @@ use crate::error::CatalogError;
 use crate::service::is_label;
 use crate::view::listing::Listing;
 
+/// Size limit of an encoded name, in bytes (RFC 1035, section 2.3.4).
+pub(super) const MAX_NAME: usize = 255;
 /// Maximum bytes of a domain, and of a member's name in a target. Both fit into one DNS name.
 const MAX_DOMAIN: usize = 100;
 const MAX_MEMBER: usize = 140;
@@ -65,29 +67,37 @@ pub(super) enum Subject {
     Nothing,
 }
 
+/// How a name is written. Names of different forms can have the same [`Subject`].
+#[derive(Debug, Default)]
+pub(super) struct Form {
+    /// In lower case, and empty if the name has none.
+    pub(super) datacenter: String,
+}
+
 impl Domain {
     /// Returns `None` for a name outside of the domain. The cluster's name is the datacenter.
-    pub(super) fn subject(&self, name: &Name, cluster: &str) -> Option<Subject> {
+    pub(super) fn parse(&self, name: &Name, cluster: &str) -> Option<(Subject, Form)> {
         let label = |bytes| String::from_utf8_lossy(bytes).to_ascii_lowercase();
         let mut labels: Vec<String> = name.iter().map(label).collect();
         for expected in self.0.rsplit('.') {
             labels.pop().filter(|label| label == expected)?;
         }
-        let Some(last) = labels.last() else { return Some(Subject::Apex) };
+        let mut form = Form::default();
+        let Some(last) = labels.last() else { return Some((Subject::Apex, form)) };
         if !KINDS.contains(&last.as_str()) {
             let datacenter = cluster.rsplit('.');
             let pairs = labels.iter().rev().zip(datacenter.clone());
             let matching = pairs.take_while(|(a, b)| a.eq_ignore_ascii_case(b)).count();
             if matching == labels.len() {
-                return Some(Subject::Branch);
+                return Some((Subject::Branch, form));
             } else if matching == datacenter.count() {
-                labels.truncate(labels.len() - matching);
+                form.datacenter = labels.split_off(labels.len() - matching).join(".");
             }
         }
         // The short form of RFC 2782 lacks this label.
         let is_short = labels.len() <= 2 && labels.iter().all(|label| label.starts_with('_'));
         let kind = if is_short { "service".to_owned() } else { labels.pop()? };
-        Some(match (kind.as_str(), &labels[..]) {
+        let subject = match (kind.as_str(), &labels[..]) {
             (NAME_SERVER, []) => Subject::NameServer,
             ("service" | "node" | "addr", []) => Subject::Branch,
             ("service", [_protocol]) if is_short => Subject::Branch,
@@ -101,7 +111,8 @@ impl Domain {
             ("node", _) => Subject::Member(labels.join(".")),
             ("addr", [digits]) => address(digits).map_or(Subject::Nothing, Subject::Address),
             _ => Subject::Nothing,
-        })
+        };
+        Some((subject, form))
     }
 
     /// Returns the bytes that the domain takes at the end of a name.
@@ -111,19 +122,30 @@ impl Domain {
 
     /// Returns the name that leads to the address of an instance. That is its member's name if DNS
     /// can carry it, and if no other member can have it in another case.
-    pub(super) fn target(&self, instance: &Listing, ip: IpAddr) -> Vec<u8> {
+    ///
+    /// The name has the datacenter of the question. A resolver that forwards each datacenter to its
+    /// own cluster would otherwise ask the local one, which may have a member of the same name.
+    pub(super) fn target(&self, instance: &Listing, ip: IpAddr, datacenter: &str) -> Vec<u8> {
+        let in_datacenter = |labels: &str, kind: &str| {
+            let name = encode(&[labels, kind, datacenter, &self.0]);
+            (name.len() <= MAX_NAME).then_some(name)
+        };
         let member = &instance.host.name;
         let is_plain = member.len() <= MAX_MEMBER
             && member.split('.').all(is_label)
             && !member.bytes().any(|byte| byte.is_ascii_uppercase());
-        let labels = match ip {
-            _ if is_plain && ip == instance.host.address => {
-                return encode(&[member, "node", &self.0]);
-            }
-            IpAddr::V4(ip) => format!("{:08x}.addr", ip.to_bits()),
-            IpAddr::V6(ip) => format!("{:032x}.addr", ip.to_bits()),
+        if is_plain
+            && ip == instance.host.address
+            && let Some(name) = in_datacenter(member, "node")
+        {
+            return name;
+        }
+        let digits = match ip {
+            IpAddr::V4(ip) => format!("{:08x}", ip.to_bits()),
+            IpAddr::V6(ip) => format!("{:032x}", ip.to_bits()),
         };
-        encode(&[&labels, &self.0])
+        // Only a custom codec allows a cluster name that is too long for this.
+        in_datacenter(&digits, "addr").unwrap_or_else(|| encode(&[&digits, "addr", &self.0]))
     }
 }
 
@@ -133,7 +155,7 @@ pub(super) fn encode(parts: &[&str]) -> Vec<u8> {
     let mut name = Vec::with_capacity(parts.iter().map(|part| part.len() + 1).sum::<usize>() + 1);
     for part in parts {
         for label in part.as_bytes().split(|byte| *byte == b'.') {
-            // A host name may end with a dot.
+            // A host name may end with a dot, and the datacenter may be empty.
             if !label.is_empty() {
                 name.push(label.len() as u8);
                 name.extend_from_slice(label);

@@ -70,8 +70,8 @@ impl Resolver<'_> {
             return Resolved { listing, host: None };
         }
         let name = listing.info().location.host().to_ascii_lowercase();
-        let subject = |name| self.domain.subject(&name, self.catalog.node().cluster());
-        let subject = Name::from_ascii(&name).ok().and_then(subject);
+        let parse = |name| self.domain.parse(&name, self.catalog.node().cluster());
+        let subject = Name::from_ascii(&name).ok().and_then(parse).map(|(subject, _)| subject);
         let addresses = if subject.as_ref().is_some_and(|it| self.chain.contains(it)) {
             self.usable(vec![listing.host.address])
         } else {

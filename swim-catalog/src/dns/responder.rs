@@ -13,7 +13,7 @@ use rand_pcg::Pcg64;
 
 use super::hosts::{Awaited, Hosts};
 use super::instances::Records;
-use super::names::{Domain, NAME_SERVER, Subject, is_below};
+use super::names::{Domain, Form, NAME_SERVER, Subject, is_below};
 use super::reply::{HEADER, QUESTION, RESPONSE, Reply, Section, address_type, pointer};
 use super::resolver::Resolver;
 use crate::catalog::Catalog;
@@ -120,10 +120,9 @@ impl Responder {
             Carrier::Stream => u16::MAX.into(),
         };
         let cluster = self.catalog.node().cluster();
-        let subject =
-            request.queries.first().and_then(|it| self.domain.subject(it.name(), cluster));
-        let scope = match &subject {
-            Some(Subject::Service { name, .. }) => Scope::Service(name),
+        let parsed = request.queries.first().and_then(|it| self.domain.parse(it.name(), cluster));
+        let scope = match &parsed {
+            Some((Subject::Service { name, .. }, _)) => Scope::Service(name),
             _ => Scope::Address,
         };
         // Before the records are read, because it only grows after a start.
@@ -139,13 +138,14 @@ impl Responder {
         let kind = query.query_type();
         let is_transfer = matches!(kind, RecordType::AXFR | RecordType::IXFR);
         let is_internet = matches!(query.query_class(), DNSClass::IN | DNSClass::ANY);
-        let code = match subject {
+        let code = match parsed {
             _ if request.metadata.op_code != OpCode::Query => ResponseCode::NotImp,
             _ if request.version() > 0 => ResponseCode::BADVERS,
-            Some(subject) if is_internet && !is_transfer => {
+            Some((subject, form)) if is_internet && !is_transfer => {
                 let answer = Answer {
                     reply: &mut reply,
                     kind,
+                    form,
                     origin,
                     catalog: &self.catalog,
                     domain: &self.domain,
@@ -190,6 +190,7 @@ impl Presence {
 struct Answer<'a> {
     reply: &'a mut Reply,
     kind: RecordType,
+    form: Form,
     origin: Origin,
     /// Borrow its index only briefly: a large answer must not delay the changes.
     catalog: &'a Catalog,
@@ -336,7 +337,8 @@ impl Answer<'_> {
             RecordType::SRV => {
                 selection.needs_port = true;
                 let found = self.resolver.choose_targets(candidates, &selection);
-                Records { client, random: self.random }.add_targets(self.reply, &found, self.domain)
+                let mut records = Records { client, random: self.random };
+                records.add_targets(self.reply, &found, self.domain, &self.form.datacenter)
             }
             _ => self.add_instance_addresses(candidates, selection, &client),
         };

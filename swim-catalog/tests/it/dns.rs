@@ -6,10 +6,11 @@ use hickory_proto::op::{Edns, Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, Record, RecordType};
 use swim_catalog::dns::{Carrier, Responder, Server};
 use swim_catalog::{Catalog, Service};
+use swim_cluster::Node;
 use swim_cluster::swim_transport::Network;
 use tokio::time::sleep;
 
-use crate::support::{SECOND, alone, cluster, node, until};
+use crate::support::{SECOND, address, alone, cluster, node, until};
 
 fn question(name: &str, kind: RecordType) -> Message {
     let mut message = Message::query();
@@ -72,16 +73,17 @@ async fn each_name_gets_its_records_and_its_code() {
     sleep(SECOND).await;
     let tagged = "1 5 81 fd000000000000000000000000000001.addr.consul.";
     let both = format!("1 1 80 n2.node.consul., {tagged}");
+    let [tagged_there, both_there] = [tagged, &both].map(|it| it.replace("consul", "swim.consul"));
     for (name, kind, code, records) in [
         ("web.service.consul.", A, NoError, "10.0.0.2"),
         ("wEB.SerVice.CONsul.", AAAA, NoError, "fd00::1"),
         ("web.service.consul.", SRV, NoError, &both),
         ("_web._tcp.service.consul.", SRV, NoError, &both),
         ("v2.web.service.consul.", SRV, NoError, tagged),
-        ("v2.web.service.SWIM.consul.", SRV, NoError, tagged),
+        ("v2.web.service.SWIM.consul.", SRV, NoError, &tagged_there),
         ("_web._tcp.consul.", SRV, NoError, &both),
-        ("_web._v2.swim.consul.", SRV, NoError, tagged),
-        ("_web._tcp.service.swim.consul.", SRV, NoError, &both),
+        ("_web._v2.swim.consul.", SRV, NoError, &tagged_there),
+        ("_web._tcp.service.swim.consul.", SRV, NoError, &both_there),
         ("n1.node.swim.consul.", A, NoError, "10.0.0.1"),
         ("0a000007.addr.swim.consul.", A, NoError, "10.0.0.7"),
         ("swim.consul.", A, NoError, ""),
@@ -361,5 +363,69 @@ async fn missing_type_of_existing_name_is_cacheable() {
             assert_eq!(soa.ttl, ttl, "{name}");
             assert!(soa.data.to_string().ends_with(&format!(" {ttl}")), "{name}: {soa}");
         }
+    }
+}
+
+/// Returns the responder of a single-node cluster.
+async fn site(member: &str, cluster: &str, domain: &str, services: Vec<Service>) -> Responder {
+    let builder = Node::builder().transport(Network::new().bind(address(1)).unwrap());
+    let node = builder.name(member).cluster(cluster).spawn().await.unwrap();
+    let catalog = Catalog::start(&node, None).await;
+    catalog.configure(services).await.unwrap();
+    sleep(SECOND).await;
+    Responder::new(catalog, domain.parse().unwrap())
+}
+
+/// Returns the target of a name's only SRV record. Asserts that the additional record is the one
+/// that a question for the target gets.
+fn resolvable_target(responder: &mut Responder, name: &str) -> String {
+    let bytes = question(name, RecordType::SRV).to_vec().unwrap();
+    let answer = Message::from_vec(&responder.answer(&bytes, Carrier::Stream).unwrap()).unwrap();
+    assert_eq!((answer.answers.len(), answer.additionals.len()), (1, 1), "{name}");
+    let target = sorted(&answer.answers).rsplit(' ').next().unwrap().to_owned();
+    let resolved = ask(responder, &target, answer.additionals[0].record_type());
+    assert_eq!(resolved.answers, answer.additionals, "{name}");
+    target
+}
+
+#[tokio::test(start_paused = true)]
+async fn targets_repeat_the_datacenter_of_the_question() {
+    let mut services = vec![Service::new("own", 80), at("four", "10.1.0.7"), at("six", "fd00::1")];
+    services.push(at("named", "n1.node.consul"));
+    for service in &mut services {
+        service.tags = vec!["v2".to_owned()];
+    }
+    for (cluster, asked) in [("dc2", "DC2"), ("EU.west_1", "eu.West_1")] {
+        let mut responder = site("n1", cluster, "consul", services.clone()).await;
+        for zone in ["consul.".to_owned(), format!("{asked}.consul.")] {
+            let lower_case = zone.to_lowercase();
+            for (service, expected) in [
+                ("own", format!("n1.node.{lower_case}")),
+                ("four", format!("0a010007.addr.{lower_case}")),
+                ("six", format!("fd000000000000000000000000000001.addr.{lower_case}")),
+                ("named", "n1.node.consul.".to_owned()),
+            ] {
+                for form in ["*.service", "v2.*.service", "_*._tcp.service", "_*._tcp", "_*._v2"] {
+                    let name = format!("{}.{zone}", form.replace('*', service));
+                    assert_eq!(resolvable_target(&mut responder, &name), expected, "{name}");
+                }
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn target_above_255_bytes_becomes_an_address() {
+    let (cluster, domain) = ("c".repeat(63), format!("{0}.{0}b", "a".repeat(49)));
+    for (last_label, fits) in [(19, true), (20, false)] {
+        let member = format!("{}.{}", "m".repeat(63), "m".repeat(last_label));
+        let mut responder = site(&member, &cluster, &domain, vec![Service::new("web", 80)]).await;
+        let labels = if fits { format!("{member}.node") } else { "0a000001.addr".to_owned() };
+        let target = resolvable_target(&mut responder, &format!("_web._tcp.{cluster}.{domain}."));
+        assert_eq!(target, format!("{labels}.{cluster}.{domain}."));
+        // The encoded name has one byte more than its text.
+        assert_eq!(target.len() + 1 == 255, fits);
+        let target = resolvable_target(&mut responder, &format!("_web._tcp.{domain}."));
+        assert_eq!(target, format!("{member}.node.{domain}."));
     }
 }
