@@ -72,6 +72,8 @@ pub(super) enum Subject {
 pub(super) struct Form {
     /// In lower case, and empty if the name has none.
     pub(super) datacenter: String,
+    /// Whether it begins with `_NAME._tcp` or `_NAME._TAG` (RFC 2782).
+    pub(super) has_underscores: bool,
 }
 
 impl Domain {
@@ -102,6 +104,7 @@ impl Domain {
             ("service" | "node" | "addr", []) => Subject::Branch,
             ("service", [_protocol]) if is_short => Subject::Branch,
             ("service", [name, tag]) if name.starts_with('_') && tag.starts_with('_') => {
+                form.has_underscores = true;
                 let tag = if tag == "_tcp" { "" } else { &tag[1..] };
                 Subject::Service { name: name[1..].to_owned(), tag: tag.to_owned() }
             }

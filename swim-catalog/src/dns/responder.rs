@@ -364,7 +364,10 @@ impl Answer<'_> {
             }
         }
         let kinds = [RecordType::A, RecordType::AAAA, RecordType::CNAME];
-        if kinds.into_iter().any(|kind| self.is_for(kind)) && !self.reply.has_answers() {
+        // A name with underscores exists for its SRV records, which a CNAME record would hide (RFC
+        // 2181, section 10.1). Unbound asks for the A record first (RFC 9156), and follows a CNAME.
+        let may_be_alias = !self.form.has_underscores && !self.reply.has_answers();
+        if may_be_alias && kinds.into_iter().any(|kind| self.is_for(kind)) {
             selection.family = None;
             let found = self.resolver.choose_targets(candidates, &selection);
             // A name with a CNAME record has no addresses of its own, in either family.

@@ -429,3 +429,30 @@ async fn target_above_255_bytes_becomes_an_address() {
         assert_eq!(target, format!("{member}.node.{domain}."));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn underscore_names_have_no_cname() {
+    use RecordType::{A, AAAA, ANY, CNAME, SRV};
+    let mut db = at("db", "gone.node.consul");
+    db.tags = vec!["v2".to_owned()];
+    let services = vec![db, at("web", "n1.node.consul"), at("own", "own.service.consul")];
+    let mut responder = site("n1", "dc2", "consul", services).await;
+    let mut records = |name: &str, kind| {
+        let answer = ask(&mut responder, &format!("{name}.consul."), kind);
+        assert_eq!(answer.metadata.response_code, ResponseCode::NoError, "{name} {kind}");
+        assert_eq!(answer.authorities.is_empty(), !answer.answers.is_empty(), "{name} {kind}");
+        sorted(&answer.answers)
+    };
+    for kind in [A, AAAA, CNAME, ANY] {
+        for name in ["_db._tcp.service", "_DB._tcp", "_db._v2.service.dc2", "_db._v2.dc2"] {
+            assert_eq!(records(name, kind), "", "{name} {kind}");
+            assert_eq!(records(name, SRV), "1 1 80 gone.node.consul.", "{name}");
+        }
+        for name in ["db.service", "v2.db.service.dc2"] {
+            assert_eq!(records(name, kind), "gone.node.consul.", "{name} {kind}");
+        }
+    }
+    for name in ["_web._tcp.service", "_own._tcp.dc2"] {
+        assert_eq!(records(name, A), "10.0.0.1", "{name}");
+    }
+}
