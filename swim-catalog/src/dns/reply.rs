@@ -18,7 +18,7 @@ pub(super) const POINTER_RANGE: usize = 1 << 14;
 
 /// Flags in the third byte of the header.
 pub(super) const RESPONSE: u8 = 0x80;
-const OPCODE: u8 = 0x78;
+pub(super) const OPCODE: u8 = 0x78;
 const AUTHORITATIVE: u8 = 0x04;
 const TRUNCATED: u8 = 0x02;
 const RECURSION_DESIRED: u8 = 0x01;

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use hickory_proto::op::{Message, OpCode, ResponseCode};
+use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{DNSClass, RecordType};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg64;
@@ -14,7 +14,7 @@ use rand_pcg::Pcg64;
 use super::hosts::{Awaited, Hosts};
 use super::instances::Records;
 use super::names::{Domain, Form, NAME_SERVER, Subject, is_below};
-use super::reply::{HEADER, QUESTION, RESPONSE, Reply, Section, address_type, pointer};
+use super::reply::{HEADER, OPCODE, QUESTION, RESPONSE, Reply, Section, address_type, pointer};
 use super::resolver::Resolver;
 use crate::catalog::Catalog;
 use crate::local::checks::Lookups;
@@ -110,8 +110,11 @@ impl Responder {
     pub(super) fn answer_from(&mut self, bytes: &[u8], origin: Origin) -> Option<Vec<u8>> {
         self.awaited = Awaited::default();
         let header = bytes.first_chunk::<HEADER>().filter(|header| header[2] & RESPONSE == 0)?;
-        let Ok(request) = Message::from_vec(bytes) else {
-            return Some(Reply::new(header, UDP_LIMITS.0, None).finish(ResponseCode::FormErr));
+        let request = Message::from_vec(bytes).ok();
+        let unsupported = unsupported(header, request.as_ref());
+        let malformed = unsupported.unwrap_or(ResponseCode::FormErr);
+        let Some(request) = request else {
+            return Some(Reply::new(header, UDP_LIMITS.0, None).finish(malformed));
         };
         let limit = match origin.carrier {
             Carrier::Datagram => {
@@ -132,15 +135,16 @@ impl Responder {
         reply.ttl = self.ttl;
         reply.is_dnssec_ok = request.edns.as_ref().is_some_and(|it| it.flags().dnssec_ok);
         let [query] = &request.queries[..] else {
-            return Some(reply.finish(ResponseCode::FormErr));
+            return Some(reply.finish(malformed));
         };
         let name_end = reply.add_question(query);
+        if let Some(code) = unsupported {
+            return Some(reply.finish(code));
+        }
         let kind = query.query_type();
         let is_transfer = matches!(kind, RecordType::AXFR | RecordType::IXFR);
         let is_internet = matches!(query.query_class(), DNSClass::IN | DNSClass::ANY);
         let code = match parsed {
-            _ if request.metadata.op_code != OpCode::Query => ResponseCode::NotImp,
-            _ if request.version() > 0 => ResponseCode::BADVERS,
             Some((subject, form)) if is_internet && !is_transfer => {
                 let answer = Answer {
                     reply: &mut reply,
@@ -166,6 +170,18 @@ impl Responder {
             _ => ResponseCode::Refused,
         };
         Some(reply.finish(code))
+    }
+}
+
+/// Returns the code for another opcode than QUERY, or a later version of EDNS. Such a message may
+/// have any format, so this code takes precedence over FORMERR (RFC 8906, section 8.1.4).
+fn unsupported(header: &[u8; HEADER], request: Option<&Message>) -> Option<ResponseCode> {
+    if header[2] & OPCODE != 0 {
+        Some(ResponseCode::NotImp)
+    } else if request.is_some_and(|it| it.version() > 0) {
+        Some(ResponseCode::BADVERS)
+    } else {
+        None
     }
 }
 

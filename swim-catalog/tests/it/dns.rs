@@ -456,3 +456,65 @@ async fn underscore_names_have_no_cname() {
         assert_eq!(records(name, A), "10.0.0.1", "{name}");
     }
 }
+
+/// The tests of RFC 8906, section 8, and messages with several of its traits.
+#[tokio::test(start_paused = true)]
+async fn unusual_messages_get_the_codes_of_rfc_8906() {
+    use ResponseCode::{BADVERS, FormErr, NoError, NotImp};
+    const SOA: &[u8] = b"\x06consul\0\0\x06\0\x01";
+    const UNKNOWN_TYPE: &[u8] = b"\x06consul\0\x03\xe8\0\x01";
+    const UNKNOWN_OPTION: &[u8] = &[0, 100, 0, 0];
+    // NSID, client subnet, expire and cookie.
+    const OPTIONS: &[u8] = b"\0\x03\0\0\0\x08\0\x04\0\x01\0\0\0\x09\0\0\0\x0a\0\x0812345678";
+    let [opcode_15, aa, rd, z, ad, cd] = [0x7800_u16, 0x400, 0x100, 0x40, 0x20, 0x10];
+    let [dnssec_ok, unknown_flag] = [0x8000, 0x40];
+    let opt = |version: u8, flags: u16, options: &[u8]| {
+        let [high, low] = flags.to_be_bytes();
+        Some([&[0, 0, 41, 2, 0, 0, version, high, low, 0, options.len() as u8], options].concat())
+    };
+    let mut responder = responder(&alone().await);
+    for (flags, query, opt, code, reply_flags) in [
+        (0, SOA, None, NoError, aa),
+        (0, UNKNOWN_TYPE, None, NoError, aa),
+        (cd, SOA, None, NoError, aa | cd),
+        (ad, SOA, None, NoError, aa),
+        (z, SOA, None, NoError, aa),
+        (rd, SOA, None, NoError, aa | rd),
+        (opcode_15, &[], None, NotImp, opcode_15),
+        (opcode_15, &[], opt(0, 0, &[]), NotImp, opcode_15),
+        (opcode_15, SOA, None, NotImp, opcode_15),
+        (opcode_15, b"\xff", None, NotImp, opcode_15),
+        (0, b"\xff", None, FormErr, 0),
+        (0, &[], opt(0, 0, &[]), FormErr, 0),
+        (0, SOA, opt(0, 0, &[]), NoError, aa),
+        (0, SOA, opt(0, 0, UNKNOWN_OPTION), NoError, aa),
+        (0, SOA, opt(0, unknown_flag, &[]), NoError, aa),
+        (0, SOA, opt(0, dnssec_ok, &[]), NoError, aa),
+        (0, SOA, opt(0, 0, OPTIONS), NoError, aa),
+        (0, SOA, opt(1, 0, &[]), BADVERS, 0),
+        (0, SOA, opt(1, 0, UNKNOWN_OPTION), BADVERS, 0),
+        (0, SOA, opt(1, unknown_flag, &[]), BADVERS, 0),
+        (0, SOA, opt(1, dnssec_ok, &[]), BADVERS, 0),
+        (0, &[], opt(1, 0, &[]), BADVERS, 0),
+    ] {
+        let header = [7, flags, (!query.is_empty()).into(), 0, 0, opt.is_some().into()];
+        let header = header.map(u16::to_be_bytes);
+        let message = [header.as_flattened(), query, opt.as_deref().unwrap_or_default()].concat();
+        for carrier in [Carrier::Datagram, Carrier::Stream] {
+            let (bytes, code) = (responder.answer(&message, carrier).unwrap(), u16::from(code));
+            assert_eq!(
+                bytes[2..4],
+                (0x8000 | reply_flags | code & 15).to_be_bytes(),
+                "{message:?}"
+            );
+            let answer = Message::from_vec(&bytes).unwrap();
+            assert_eq!(answer.answers.len(), usize::from(code == 0 && query == SOA), "{message:?}");
+            assert_eq!(answer.edns.is_some(), opt.is_some(), "{message:?}");
+            if let Some(opt) = &opt {
+                // The rest of the code, version 0, no flag but DO, and no options.
+                let end = [(code >> 4) as u8, 0, opt[7] & 0x80, 0, 0, 0];
+                assert!(bytes.ends_with(&end), "{message:?}: {bytes:?}");
+            }
+        }
+    }
+}
