@@ -202,11 +202,17 @@ fn manuals_configuration_serves_the_name_of_consul() {
         let length = socket.recv(&mut answer).unwrap();
         answer[..length].ends_with(&[0, 4, 127, 0, 0, 1])
     });
-    let mut stream = TcpStream::connect(&consul).unwrap();
-    let request = "GET /v1/agent/self HTTP/1.0\r\nhost: consul.service.consul:8500\r\n\r\n";
-    stream.write_all(request.as_bytes()).unwrap();
-    let answer = receive(stream);
-    assert!(answer.starts_with("HTTP/1.0 200"), "{answer}");
+    // The second name is the target of the SRV record, if the service gets a port.
+    for name in ["consul.service", "7f000001.addr"] {
+        for zone in ["consul", "dc1.consul"] {
+            let mut stream = TcpStream::connect(&consul).unwrap();
+            let request =
+                format!("GET /v1/agent/self HTTP/1.0\r\nhost: {name}.{zone}:8500\r\n\r\n");
+            stream.write_all(request.as_bytes()).unwrap();
+            let answer = receive(stream);
+            assert!(answer.starts_with("HTTP/1.0 200"), "{name}.{zone}: {answer}");
+        }
+    }
     // Consul's API has no metrics, so such a target would raise an alert.
     agent.until_synced();
     let targets = agent.get("/v1/sd/prometheus?service=consul&all=true");
