@@ -3,7 +3,7 @@
 //! | name | records |
 //! |---|---|
 //! | `[TAG.]NAME.service.swim` | A, AAAA and SRV of the healthy instances |
-//! | `_NAME._tcp[.service].swim` | the same, but never a CNAME for a host name that does not resolve |
+//! | `_NAME._tcp[.service].swim` | the same, but never a CNAME record |
 //! | `MEMBER.node.swim` | A or AAAA of a live member |
 //! | `HEX.addr.swim` | the address with these digits, as the target of an SRV record |
 //! | `ns.swim` | the address at which the server was asked |
