@@ -100,6 +100,7 @@ RELEASES = (
     Release("0.6.0", "0aeb667c1f9aa06726d02ebd8e7a0e0815482e91", FOURTH_CRATES, kept_hidden=NAMED),
     Release("0.7.0", "f3f463b2b92724aff41ef4a4c09b40de49478724", FOURTH_CRATES, kept_hidden=NAMED),
     Release("0.8.0", "7a73ce559f5414120ca9f316afada91401303df5", FOURTH_CRATES, kept_hidden=NAMED),
+    Release("0.9.0", "c53c85aa6ea2ba9a2dbdd355ca84a14832ce04bf", FOURTH_CRATES, kept_hidden=NAMED),
 )
 
 
