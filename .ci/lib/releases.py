@@ -37,7 +37,7 @@ class Release:
     version: str
     commit: str
     crates: tuple[str, ...]
-    # Variants of `GossipMessage` that a later release added (docs/reference/older-releases.md).
+    # Variants of `GossipMessage` that a later release added (CHANGELOG.md, 0.2.0).
     # These are the only accepted breaks.
     later_variants: tuple[str, ...] = ()
     # The hidden items that must stay, because the manual names them. With None, all must stay.

@@ -59,8 +59,7 @@ fn listed() -> BTreeMap<String, String> {
     rows.collect()
 }
 
-/// Returns the new name of a metric by the table in `docs/reference/older-releases.md`, or its only
-/// name.
+/// Returns the new name of a metric by the table in `docs/reference/metrics.md`, or its only name.
 fn new_name(page: &str, metric: &str) -> String {
     let (_, table) = page.split_once("| old counter | new |").expect("the table");
     for line in table.lines().take_while(|line| !line.starts_with('#')) {
@@ -100,7 +99,7 @@ fn renamed_metrics_have_both_names() {
 
 #[test]
 fn metrics_keep_their_names_and_types() {
-    let Some(page) = manual("reference/older-releases.md") else { return };
+    let Some(page) = manual("reference/metrics.md") else { return };
     // With certificates, there is one metric more.
     let agent = Authority::new("metrics").start("a", &[]);
     let (text, scrape) = scrape(&agent);

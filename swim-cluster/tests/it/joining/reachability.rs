@@ -62,8 +62,8 @@ fn without_outbound(inner: MemoryTransport) -> Faulty<MemoryTransport> {
     transport
 }
 
-/// Codec of release 0.1.0, with the lines of `docs/reference/older-releases.md`. It skips the
-/// later kinds.
+/// Codec of release 0.1.0, with the lines that `CHANGELOG.md` gives for 0.2.0. It skips the later
+/// kinds.
 struct Older(ProtobufCodec);
 
 impl Codec for Older {
