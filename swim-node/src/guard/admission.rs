@@ -2,6 +2,9 @@
 //!
 //! A rejection is local: this node ignores the update, and gossips nothing about it. The embedding
 //! program can reject members with the callbacks `admit` and `admit_merge`, which is a *veto*.
+//!
+//! If this node rejects a change of a member, it also ignores that member's refutations, and may
+//! mark it dead. Until then, it treats that member like any other.
 
 mod report;
 
@@ -386,6 +389,8 @@ impl Admission {
 
     /// Asks `admit_merge` about all new members in a packet. If it rejects them, removes all their
     /// updates, and notes the first of them in `rejected_merge`.
+    ///
+    /// If the packet answers a join, that join fails only for a node without other members.
     fn decide_merge(&mut self, env: &mut Env, from: SocketAddr, messages: &mut Messages<'_>) {
         let Some(admit_merge) = &mut self.admit_merge else { return };
         let is_new = |update: &UpdateRef<'_>| env.protocol.held_record(update.id).is_none();

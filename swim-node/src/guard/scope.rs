@@ -13,6 +13,18 @@
 //! | other answer | the member at the asked address, or the agent in its ack |
 //!
 //! Frames and links need no check here, because only live members may send them.
+//!
+//! These checks keep mistakes out, and no attacker: `docs/security.md` lists what a rejected peer
+//! can still do. Three further gaps follow from the protocol:
+//!
+//! A former member may send updates about this node while its tombstone lasts, and so make it
+//! refute a false report. That ends when `admit` has rejected its return.
+//!
+//! A rejected peer keeps gossiping its updates. If it is admitted soon after its own `force-leave`
+//! of a member, that takes effect, and a running member refutes it.
+//!
+//! A join sends this node's record before the other peer is known. So a peer that this node then
+//! rejects can still list it, and gossip it to its own cluster.
 
 use std::net::SocketAddr;
 
