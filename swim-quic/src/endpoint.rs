@@ -58,6 +58,7 @@ const GONE_LINGER: Duration = Duration::from_secs(2);
 const GONE_SILENCE: Duration = Duration::from_secs(2);
 /// Time after a renewal in which older peers, whose clocks are behind, reject the new certificate.
 /// Also the time before its expiry from which peers may reject the old one.
+/// So open connections switch to a new certificate only after this time.
 const CLOCK_DIFFERENCE: Duration = Duration::from_secs(90);
 
 /// A datagram, and the certificate that its sender had when it arrived.

@@ -2,6 +2,8 @@
 //!
 //! Nobody has asked for this reading, and a file may be half written. So only a file with valid
 //! tokens counts, and only a reload revokes a right.
+//!
+//! A partial line looks like a token, and counts as one until the next reading.
 
 use swim_cluster::internal::Right;
 

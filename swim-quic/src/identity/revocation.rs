@@ -103,6 +103,9 @@ struct List {
 
 impl List {
     /// Only a later delta list of the same series releases holds (RFC 5280, section 5.3.1).
+    ///
+    /// One key must have signed both lists. That is known only if its certificate is among the
+    /// authorities or in the own chain. Otherwise the hold stays.
     fn can_release(&self, other: &Self) -> bool {
         let is_same_key = self.key.is_some() && self.key == other.key;
         let is_same_series = self.issuer == other.issuer && self.scope == other.scope;
