@@ -5,6 +5,10 @@
 //!
 //! A node writes only while it has the directory's lock. If that lock or a stored file is lost, the
 //! owner of each file [gets a signal](DataDir::losses), and writes it again from memory.
+//!
+//! A backup that is copied over the files shows only if `lock` or `state` is a new file, or `state`
+//! has another length. So the node can miss files that arrive after these two, and a copy just
+//! before its stop. The next start can then mix old and new data.
 
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};

@@ -108,6 +108,7 @@ impl DirectoryLock {
     }
 
     /// Keeps the files, and above all the keys, off the disk beneath an unmounted volume.
+    /// The end of a bind mount within one device does not show here, and counts as a deletion.
     #[cfg(unix)]
     fn check_device(&self, path: &Path) -> io::Result<()> {
         let nearest = Path::new(".").join(path).ancestors().find_map(|it| fs::metadata(it).ok());
