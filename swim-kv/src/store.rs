@@ -1,4 +1,7 @@
 //! The copies of all members: which version replaces which, and what fits into the limits.
+//!
+//! Beside the keys themselves, a node needs a few hundred bytes for each member whose keys it
+//! stores.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! [`Watch`]: the changes of all instances.
+//!
+//! A reader that lags behind, such as a slow handler, keeps the former state of the changed
+//! instances in memory.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,9 @@
 //! Logs and remembers what the process of a node has run out of.
+//!
+//! During a shortage, the node keeps using the sockets that are open, and so stays a member. Joins,
+//! writes to the data directory and readings of certificates are repeated until they work. Members
+//! whose UDP is blocked need a stream, so the node does not reach them without descriptors or
+//! ports. A process that cannot allocate memory at all ends, and is reported as crashed.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -27,6 +27,9 @@ const RECEIVE_ROOM: usize = 65_535;
 /// Requested size of the kernel's receive buffer in bytes. This is enough for about one second of
 /// gossip while the process is not scheduled. The kernel may grant less (`net.core.rmem_max` on
 /// Linux).
+///
+/// If a flood fills the buffer, the kernel drops datagrams of all senders. Members stay alive even
+/// then, because probes are repeated by TCP.
 const RECEIVE_BUFFER: usize = 1 << 20;
 
 /// Requested size of the kernel's send buffer in bytes: two datagrams of the maximum size. Some
