@@ -178,6 +178,7 @@ impl Candidates {
 
     /// Keeps only the instances of the own zone, if it has two thirds of an even share. Members
     /// without a zone count as one further zone.
+    /// Zones without a healthy instance do not count for that share.
     fn prefer_zone(&self, found: &mut Vec<&Listing>) {
         if self.policy.zone(Some(self.members.views().local())).is_none() {
             return;

@@ -3,6 +3,12 @@
 //! The evidence is that of this node's own probes, and the deaths of members. Only members with
 //! recent trouble have a record. The degraded mark is no evidence, because blocked UDP and a single
 //! outage set it too. The *path* to a member has a score, which lost pings raise and answers lower.
+//!
+//! A bad path needs two or three probes of its member. All members learn of each death, so flapping
+//! needs no probes. Only pings to the member count, and not those that it relays to others.
+//!
+//! A silent suspect is unreachable once its host has also ignored a TCP connection. Probes over
+//! QUIC do not use TCP, so such a host then gets clients until it is dead.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,4 +1,7 @@
 //! The target of a TCP check.
+//!
+//! With a client certificate, the check sees only a refusal of the handshake. It passes if the
+//! server refuses only requests, as nginx does.
 
 use super::tls::Tls;
 

@@ -172,6 +172,9 @@ impl Sources {
     }
 
     /// Refuses a check with the ID of a configured one. Consul's clients know a check only by its ID.
+    ///
+    /// The configuration can still take such an ID later. Consul's `agent/checks` then lists only
+    /// the configured check, and a report to that ID reaches both TTL checks.
     fn refuse_configured_checks(&self, service: &Service) -> Result<(), CatalogError> {
         let lists = lock(&self.lists);
         for check in (0..service.checks.len()).map(|at| service.check_id(at)) {

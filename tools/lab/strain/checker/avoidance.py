@@ -1,4 +1,4 @@
-"""When an agent may avoid a host, by the rules of docs/internals/services.md."""
+"""When an agent may avoid a host, by the rules of swim-node/src/view/outliers.rs."""
 
 from __future__ import annotations
 
