@@ -12,6 +12,9 @@
 //! | member list in an answer | the first member in it |
 //! | other answer | the member at the asked address, or the agent in its ack |
 //!
+//! A selective node still reconnects to its accepted members after a partition, and accepts them
+//! again after their restart.
+//!
 //! Frames and links need no check here, because only live members may send them.
 //!
 //! These checks keep mistakes out, and no attacker: `docs/security.md` lists what a rejected peer
