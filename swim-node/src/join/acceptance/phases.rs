@@ -467,7 +467,8 @@ pub(crate) fn log_outside(why: &Unreached) {
     );
 }
 
-/// Returns true if `all` rejections, at least one, outweigh the `accepting` members.
+/// Returns true if `all` rejections, at least one, outweigh the `accepting` members. It normally
+/// takes two rejections, so that one misconfigured member puts nobody outside.
 fn shows_outside(all: &[&Rejection], accepting: usize, was_outside: bool, facts: Facts) -> bool {
     if has_own_cluster(all, accepting, facts) {
         return false;
