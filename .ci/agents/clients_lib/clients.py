@@ -12,6 +12,7 @@ import contextlib
 import http.server
 import json
 import resource
+import signal
 import socket
 import subprocess
 import sys
@@ -21,11 +22,18 @@ from collections.abc import Callable
 
 from lab import Agent, Failure, Lab, http_client, wait
 from lab.waiting import LIMIT
-from lib.manual import configuration
+from lib.manual import block, configuration, replaced
 
 BLOCKING_QUERIES = 1_000
 Ports = Callable[[], set[int]]
 NOT_YET = (OSError, Failure, subprocess.CalledProcessError)
+# Stands in for Debian's main file, and keeps nginx in the test's folder.
+NGINX_MAIN = """daemon off; user root; pid nginx.pid; events {}
+http {
+  access_log off; client_body_temp_path tmp; proxy_temp_path tmp;
+  fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
+  include site.conf;
+}"""
 
 
 def get(port: int, path: str, **headers: str) -> str:
@@ -62,10 +70,37 @@ def start_host(lab: Lab, number: int, *flags: str) -> Agent:
     return agent
 
 
+def start_nginx(lab: Lab, stack: contextlib.ExitStack) -> str:
+    """Starts it without servers. Returns the flag that gives an agent the handler."""
+    folder = lab.folder / "nginx"
+    (folder / "swim").mkdir(parents=True)
+    command = ["nginx", "-e", "stderr", "-p", str(folder), "-c", "nginx.conf"]
+
+    def text_of(file: str) -> str:
+        text = block("tasks/load-balancers", f"# {file}\n")
+        return text.replace("/etc/nginx", str(folder)).replace("/usr/local/bin", str(folder))
+
+    script = replaced(text_of("/usr/local/bin/swim-nginx"), "$(swim ", f"$({lab.program} ")
+    script = replaced(script, "systemctl reload nginx", " ".join([*command, "-s", "reload"]))
+    site = replaced(text_of("/etc/nginx/conf.d/web.conf"), "listen 8000", "listen 8002")
+    (folder / "swim-nginx").write_text(script)
+    (folder / "swim-nginx").chmod(0o755)
+    (folder / "site.conf").write_text(site)
+    (folder / "nginx.conf").write_text(NGINX_MAIN)
+    (folder / "handler.toml").write_text(text_of("/etc/swim/conf.d/nginx.toml"))
+    # SIGKILL would leave its workers running.
+    stack.callback(lab.start("nginx", command).end, signal.SIGTERM)
+    wait("nginx has started", (folder / "nginx.pid").exists)
+    return f"--config={folder}/handler.toml"
+
+
 def start_client(lab: Lab, client: str) -> dict[str, Ports]:
     """Returns functions for the ports of the instances that the client uses."""
     if client == "dig":
         return {"dig": lambda: dig("+notcp"), "dig by TCP": lambda: dig("+tcp")}
+    if client == "nginx":
+        # It runs already, because its agent's handler reloads it.
+        return {client: lambda: proxied(8002)}
     file = "haproxy.cfg" if client == "haproxy" else f"{client}.yml"
     (lab.folder / file).write_text(configuration(file))
     if client == "haproxy":
@@ -130,7 +165,8 @@ def block_queries(stack: contextlib.ExitStack) -> list[socket.socket]:
 
 
 def run(lab: Lab, stack: contextlib.ExitStack, names: list[str]) -> None:
-    start_host(lab, 1, "--dns-listen=127.0.0.1:8600", "--consul-listen=127.0.0.1:8500")
+    flags = [start_nginx(lab, stack)] if "nginx" in names else []
+    start_host(lab, 1, "--dns-listen=127.0.0.1:8600", "--consul-listen=127.0.0.1:8500", *flags)
     start_host(lab, 2)
     names = [name for name in names if name not in ("named", "unbound")]
     clients = {key: ports for name in names for key, ports in start_client(lab, name).items()}
