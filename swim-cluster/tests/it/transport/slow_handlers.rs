@@ -102,6 +102,38 @@ async fn grown_answers_delay_no_probe() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn few_long_answers_delay_no_short_one() {
+    let nodes = start(&Network::new(), 1, 15 * MS).await;
+    let steady = Load { count: 1_500, pause: MS / 3, answer_len: 600, ..BURST };
+    let long = Load { count: 50, pause: 10 * MS, answer_len: 4_000, ..BURST };
+    let ((times, errors), _) = tokio::join!(run(&nodes[1..], steady), run(&nodes[1..], long));
+    assert!(errors.is_empty() && times[1_350] < 30 * MS, "{:?}", times.get(1_350));
+}
+
+/// After long answers, which go by stream, a handler gets all its calls at once. Their answers
+/// may then be datagrams, which nothing paces.
+#[tokio::test(start_paused = true)]
+async fn shrunk_answers_on_slow_link_kill_nobody() {
+    let burst = Load { answer_len: 1_000, ..BURST };
+    let steady = Load { count: 1_000, pause: 10 * MS, ..burst };
+    for (load, later_long_answers) in [(burst, 0), (steady, 100)] {
+        let network = Network::new();
+        let nodes = start(&network, 2, 150 * MS).await;
+        let long = Load { count: 100, answer_len: 4_000, ..BURST };
+        run(&nodes[1..2], long).await;
+        network.set_rate(addr(1), Some(256_000));
+        let long = Load { count: later_long_answers, pause: 100 * MS, ..long };
+        let ((times, _), _) = tokio::join!(run(&nodes[1..2], load), run(&nodes[1..2], long));
+        // The link is overloaded for longer than the tolerated pause.
+        assert!(times.len() > 250, "{} answers", times.len());
+        sleep(10_000 * MS).await;
+        for node in &nodes {
+            assert_eq!(node.info().await.unwrap().stats.deaths, 0, "at {}", node.name());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn burst_may_use_most_of_its_timeout() {
     let nodes = start(&Network::new(), 1, 500 * MS).await;
     let (_, errors) = run(&nodes[1..], Load { count: 1_200, timeout: 3_000 * MS, ..BURST }).await;
