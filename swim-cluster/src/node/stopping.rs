@@ -32,6 +32,10 @@ impl Node {
     /// other members take over its keys and its lead. If you [drop the future](crate#cancellation),
     /// the leave goes on while a handle exists.
     ///
+    /// The leave message carries a change of the metadata that is still being gossiped, so members
+    /// list the node as left with its last metadata. The change is left out if a datagram has no
+    /// room for it, as with a very long name and metadata at its limit.
+    ///
     /// **In a handler of [`handle_requests`](Self::handle_requests) or
     /// [`handle_queries`](Self::handle_queries), the call returns as soon as the leave has begun**,
     /// because the leave waits for that handler's answer. Wait for [`stopped`](Self::stopped)

@@ -167,7 +167,7 @@ impl<P: Profile> Engine<P> {
         for (priority, update) in updates {
             let rounds_waited = queue.round.wrapping_sub(update.since);
             (update.member, priority.can_wait(), priority.sent()).hash(to);
-            (update.age, rounds_waited).hash(to);
+            (update.age, rounds_waited, update.owes_profile).hash(to);
         }
         // A time above one gossip interval has no further effect. The interval is longest if only
         // streams pass.

@@ -80,6 +80,8 @@ pub(crate) struct UpdateEntry {
     pub(crate) since: u32,
     /// Number of the last message in which another member gossiped the same update.
     pub(crate) repeated_in: u64,
+    /// Whether this update is an Alive, or has replaced one whose gossip had not ended.
+    pub(crate) owes_profile: bool,
 }
 
 /// An update as it stands in the queue.
@@ -146,12 +148,14 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         urgency: Urgency,
         sent: u32,
     ) {
+        let owes_profile = self.cx.table.state(member) == Some(MemberState::Alive)
+            || self.queued_update(member).is_some_and(|(_, older)| older.owes_profile);
         self.dequeue(member);
         self.make_room_in_queue();
         self.dissemination.queue.queued += 1;
         let priority = Priority::new(urgency, SENT * sent, self.dissemination.queue.queued);
         let since = self.dissemination.queue.round;
-        self.requeue(priority, UpdateEntry { member, age, since, repeated_in: 0 });
+        self.requeue(priority, UpdateEntry { member, age, since, repeated_in: 0, owes_profile });
         if self.dissemination.queue.len() <= FEW {
             self.hurry_gossip(now);
         }

@@ -82,9 +82,12 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         if self.cx.table.others() == 0 {
             self.send_rumor(rumor, Dest::Member(me));
         }
+        let whole_leave = self.queued_update(me).and_then(|(_, it)| self.whole_leave(&rumor, &it));
+        self.dissemination.rumors.clear();
+        self.dissemination.rumors.extend(whole_leave.into_iter().chain([rumor]));
         let targets = self.cx.sample(self.cx.config.fanout, |_| true);
         for &target in targets.iter() {
-            self.send_rumor(rumor, Dest::Member(target));
+            self.send_rumors(Dest::Member(target));
         }
         self.enqueue_sent(now, me, Some(0), Urgency::Urgent, targets.len() as u32);
     }

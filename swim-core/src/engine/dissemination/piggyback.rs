@@ -3,7 +3,7 @@
 
 use super::Gossiper;
 use super::broadcast_queue::{SENT, UpdateEntry};
-use crate::config::Config;
+use crate::config::{Config, Timers};
 use crate::engine::detection::suspicion::Suspicions;
 use crate::engine::membership::absence::question;
 use crate::engine::membership::force_leave::ForcedLeaves;
@@ -183,7 +183,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
             }
             let rumor = self.rumor(entry.member, self.current_age(&entry));
             let is_in_buffer = first.is_some_and(|first| first.member == entry.member);
-            if !is_in_buffer && self.put(&rumor, &mut room) {
+            if !is_in_buffer && self.put_queued(&rumor, &entry, &mut room) {
                 priority = priority.after(SENT);
             } else if is_in_buffer || self.fits_alone(&rumor) {
                 // The update waits for another datagram.
@@ -224,7 +224,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
             let weight_left =
                 self.retransmit_limit(entry.member, limit).saturating_sub(priority.sent());
             let rumor = self.rumor(entry.member, self.current_age(&entry));
-            if weight_left == 0 || !self.put(&rumor, &mut room) {
+            if weight_left == 0 || !self.put_queued(&rumor, &entry, &mut room) {
                 self.dissemination.rumors.clear();
                 return None;
             }
@@ -271,6 +271,35 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
             len > room.bytes
         };
         rumors.iter().position(overflows).unwrap_or(rumors.len())
+    }
+
+    /// Returns a leave with the member's profile, if the leave has cut the gossip of that profile
+    /// short. It goes before the bare leave, so both must fit into a datagram.
+    ///
+    /// The bare leave is still needed: a node whose program rejects the profile drops the whole
+    /// update, and would see a failure. An Alive would not do either, because it can add a member.
+    #[inline]
+    pub(super) fn whole_leave(&self, bare: &Rumor, entry: &UpdateEntry) -> Option<Rumor> {
+        let is_leave = bare.state == MemberState::Left && bare.removed() == Removal::No;
+        if !is_leave || !entry.owes_profile || self.cx.config.timers == Timers::Named {
+            return None;
+        }
+        let whole = Rumor { with_profile: true, ..*bare };
+        let len = 2 * wire_size::GOSSIP + self.rumor_len(&whole) + self.rumor_len(bare);
+        (len <= Room::new(&self.cx.config, 0).bytes).then_some(whole)
+    }
+
+    /// Like [`put`](Self::put) for the update of a queue's entry, after its whole leave, if any.
+    #[inline(always)]
+    fn put_queued(&mut self, rumor: &Rumor, entry: &UpdateEntry, room: &mut Room) -> bool {
+        if let Some(whole) = self.whole_leave(rumor, entry) {
+            if !self.put(&whole, room) {
+                return false;
+            }
+            // Other gossip must not keep the bare leave out of every datagram.
+            room.reserved = 0;
+        }
+        self.put(rumor, room)
     }
 
     /// Adds an update to the buffer, and takes its bytes from `room`. Returns false if there is no

@@ -1,7 +1,8 @@
 //! Graceful leave: when it is complete, and which members receive it.
 
 use swim_core::{
-    EventKind, GossipAction, GossipMessage, GossipProtocol, MemberState, MemberUpdate, Options,
+    EventKind, GossipAction, GossipMessage, GossipProtocol, MemberId, MemberState, MemberUpdate,
+    Options,
 };
 
 use crate::support::lone::{Lone, claim};
@@ -114,4 +115,34 @@ fn seed_may_answer_join_after_leave() {
     assert!(lone.protocol.join_attempts().is_some());
     lone.receive(1, GossipMessage::Sync { members: Vec::new() });
     assert!(lone.protocol.join_attempts().is_none());
+}
+
+/// Lets a member change its metadata, wait and leave. Returns for each update in its first leave
+/// message whether it has the metadata.
+fn metadata_in_leave(options: Options, name: &str, value: &str, wait: f64) -> Vec<bool> {
+    let (mut cluster, name) = (Cluster::converged(1, 5, options), MemberId::from(name));
+    cluster.start_named(5, name.clone(), addr(5));
+    cluster.join(5, 0);
+    cluster.run(10.0);
+    cluster.act(5, |it| it.try_update_metadata("phase".to_owned(), value.to_owned()).unwrap());
+    cluster.run(wait);
+    cluster.record();
+    cluster.act(5, GossipProtocol::leave);
+    cluster.run(2.0);
+    assert!((0..5).all(|at| cluster.node(at).member(&name).unwrap().state == MemberState::Left));
+    let GossipMessage::Gossip { updates } = &cluster.sent()[0].message else { panic!() };
+    assert!(updates.iter().all(|it| it.id == name && it.state == MemberState::Left));
+    updates.iter().map(|it| it.metadata.is_some()).collect()
+}
+
+#[test]
+fn leave_carries_only_metadata_under_way() {
+    assert_eq!(metadata_in_leave(Options::default(), "a", "retired", 0.0), [true, false]);
+    assert_eq!(metadata_in_leave(Options::default(), "a", "retired", 10.0), [false]);
+}
+
+#[test]
+fn leave_omits_metadata_that_overfills_a_datagram() {
+    let options = Options { datagram_budget: 1_024, ..Options::default() };
+    assert_eq!(metadata_in_leave(options, &"a".repeat(255), &"x".repeat(490), 0.0), [false]);
 }
