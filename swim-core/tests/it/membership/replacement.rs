@@ -92,6 +92,24 @@ fn forgery_after_a_pause_is_forgotten() {
 }
 
 #[test]
+fn forged_replacement_stands_while_a_third_is_lost() {
+    let mut cluster = cluster(4);
+    (2..N).for_each(|lost| cluster.crash(lost));
+    for is_forgotten in [false, true] {
+        cluster.run(3_600.0);
+        let incarnation = cluster.node(OLD).local_member().incarnation + (100 << 32);
+        let forged = MemberUpdate { incarnation, address: Some(addr(NEW)), ..alive(OLD) };
+        cluster.inject(addr(1), OLD, GossipMessage::Gossip { updates: vec![forged] });
+        cluster.run(2.0);
+        assert_eq!(cluster.node(OLD).local_member().incarnation > incarnation, is_forgotten);
+        cluster.act(OLD, |protocol| {
+            (2..N).for_each(|lost| protocol.forget_address(addr(lost)));
+            Vec::new()
+        });
+    }
+}
+
+#[test]
 fn merged_clusters_keep_the_greater_address() {
     let mut cluster = cluster(5);
     cluster.start(10);
