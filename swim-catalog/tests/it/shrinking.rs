@@ -347,3 +347,25 @@ async fn survivors_of_the_first_fetch_give_lists() {
     assert_eq!(count_records(&host.catalog, "web.service.swim."), 2);
     assert!(timeout(SECOND, host.node.kv().synced()).await.is_err(), "it may be cut off");
 }
+
+#[tokio::test(start_paused = true)]
+async fn restart_in_a_minority_denies_no_service() {
+    let (mut hosts, [_seed, near, far @ ..]) = Hosts::cluster::<5>("minority", 300 * SECOND).await;
+    for number in 3..=5 {
+        (1..=2).for_each(|near| hosts.network.cut(address(near), address(number)));
+    }
+    near.stop().await;
+    // The seed gets no ack meanwhile, and then passes on none of its suspects.
+    sleep(45 * SECOND).await;
+    let near = hosts.start(2).await;
+    timeout(20 * SECOND, near.node.joined()).await.unwrap().unwrap();
+    for _ in 0..60 {
+        assert_eq!(code(&near.catalog, "n3.service.swim."), ServFail);
+        assert_eq!(near.get(LIST).await.0, 503);
+        sleep(SECOND).await;
+    }
+    for host in &far {
+        near.node.force_leave(host.node.name(), false).await.unwrap();
+    }
+    assert!(near.seconds_until_lists().await <= 2);
+}

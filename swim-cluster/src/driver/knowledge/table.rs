@@ -42,10 +42,9 @@
 //!
 //! **A peer knows the cluster** if it awaits nobody, and has been in the cluster for
 //! `tolerate_pause`, at least for 10 s. It needs no such time if it knows of the death or leave of
-//! each late member. An agent that has found such a peer counts as one too. A peer that is back
-//! from an absence passes on no suspect from before, so the agent's lists lack the services of
-//! those suspects. The same holds if the peer has never known a suspect alive, and another member
-//! has reported it dead.
+//! each late member. An agent that has found such a peer counts as one too. A peer does not know
+//! the cluster while it lists a late member as live, because a suspect may only be cut off. The
+//! rules are in `unlisted/questions.rs` of `swim-node`.
 //!
 //! **A seed gives up** after two minutes, or after a longer `tolerate_pause`, if other members were
 //! live at its stop. It gives up after 10 s if they were all dead or missing. It cannot know

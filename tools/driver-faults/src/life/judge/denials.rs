@@ -1,10 +1,10 @@
 //! An answer lacks a member only where the table allows that.
 
 use super::agent::Agent;
-use super::table::{ABSENCE_TIME, EXCHANGE_TIME, SLACK, Situation};
+use super::table::{EXCHANGE_TIME, SLACK, Situation};
 use crate::life::history::{Answer, List, Name, Question, Sample};
 use crate::life::plan::Members;
-use crate::plan::{Member, Millis};
+use crate::plan::Member;
 
 pub(super) fn check(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
     let all: Members = agent.all().map(|it| it.life.member).collect();
@@ -77,39 +77,17 @@ fn is_known_to_peer(agent: Agent<'_>, member: Member) -> bool {
                 && gives(peer).min(time) > EXCHANGE_TIME
                 && peer.time_knowing() > EXCHANGE_TIME
                 && !was_away_from(peer, member)
-                && !has_taken_over_dead(peer, member)
         })
 }
 
-/// A peer that was isolated, asleep or long in a minority is absent. It then passes on no member
-/// that it has not reached since.
+/// A peer that was isolated or asleep passes on no member that it has not reached since.
 fn was_away_from(peer: Agent<'_>, member: Member) -> bool {
     let moments = peer.samples().map(|sample| (peer.at(sample.at), sample));
     let mut apart = moments.take_while(|(it, _)| it.time_linked(peer.latest_of(member)).is_none());
     apart.any(|(it, sample)| {
         let has_woken = it.time_awake() < it.age().min(SLACK);
-        // Hosts that refuse connections isolate nobody, but send no acks either.
-        let was_alone = it.time_without_peers() > EXCHANGE_TIME && it.list().live.contains(&member);
-        let was_in_minority = it.list().live.contains(&member) && is_absent_in_minority(it);
-        has_woken
-            || was_alone
-            || was_in_minority
-            || it.time_isolated() > 0 && sample.services().is_some_and(|it| it.is_stale)
+        has_woken || it.time_isolated() > 0 && sample.services().is_some_and(|it| it.is_stale)
     })
-}
-
-/// A peer passes on no suspect that it has never reached, once another agent has reported it dead.
-fn has_taken_over_dead(peer: Agent<'_>, member: Member) -> bool {
-    let is_reached = |it: Agent<'_>| it.time_linked(peer.latest_of(member)).is_some();
-    !peer.samples().any(|sample| is_reached(peer.at(sample.at)))
-        && peer.others().any(|it| it.has_met(member) && it.list().dead.contains(&member))
-}
-
-/// The fewer members an agent reaches, the sooner its periods without an ack add up to an absence.
-fn is_absent_in_minority(agent: Agent<'_>) -> bool {
-    let deficit = |it: Agent<'_>| it.list().live.len().saturating_sub(2 * it.peers().count());
-    let time = agent.time_while(|it, _| deficit(it) > 0);
-    time * deficit(agent) as Millis > ABSENCE_TIME * agent.list().live.len() as Millis
 }
 
 fn had_peer_lately(agent: Agent<'_>) -> bool {
@@ -153,14 +131,9 @@ fn is_late(agent: Agent<'_>, member: Member) -> bool {
         let is_old = last.age() >= agent.plan.wait_in_touch();
         let lacks = |it: &Sample| !it.has_service_of(member) || !it.is_current();
         let mut since_start = peer.samples().take_while(|it| it.at >= agent.life.time.start);
-        let is_withheld = || {
-            peer.has_met(member)
-                && (was_away_from(peer, member) || has_taken_over_dead(peer, member))
-        };
         agent.has_met(peer.life.member)
-            && (since_start.any(lacks) && (is_old || peer.lineage().any(has_seen_end))
-                || is_withheld()
-                || has_given_up(peer.at(agent.life.time.start), member))
+            && since_start.any(lacks)
+            && (is_old || peer.lineage().any(has_seen_end))
     };
     let has_waited = agent.age() >= agent.plan.lone_time()
         || agent.first_contact().is_some_and(|at| agent.now - at >= agent.plan.tolerate_pause);

@@ -15,8 +15,6 @@ pub(super) const EXCHANGE_TIME: Millis = 15 * SECOND;
 pub(super) const DETECTION_TIME: Millis = 30 * SECOND;
 /// Allowance for finding the one peer that knows of a leave. An agent asks a peer every 10 s.
 pub(super) const QUESTION_TIME: Millis = 120 * SECOND;
-/// Time without acks after which an agent may be absent. Each period with an ack earns two.
-pub(super) const ABSENCE_TIME: Millis = 30 * SECOND - SLACK;
 /// Time in which an agent notices that two members reject it.
 pub(super) const NOTICE_TIME: Millis = 30 * SECOND;
 /// An agent looks up its seeds about once a minute.
