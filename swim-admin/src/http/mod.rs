@@ -22,9 +22,9 @@ use hyper_util::rt::TokioIo;
 use hyper_util::server::graceful::GracefulShutdown;
 use hyper_util::service::TowerToHyperService;
 use swim_cluster::swim_transport::internal::boxed;
+use tokio::io::{AsyncRead, AsyncWrite};
 
-use listener::LimitedListener;
-use sockets::Sockets;
+use listener::{Accept, LimitedListener};
 
 /// Maximum bytes of the URL and the headers of a request. A URL can have 64 KiB.
 const MAX_HEAD: usize = 80 << 10;
@@ -36,7 +36,7 @@ pub(crate) struct ClientAddress(pub(crate) Option<IpAddr>);
 /// Serves requests until `stop`, and then completes the open responses. `dropped` counts the
 /// connections that were closed at a limit.
 pub(crate) async fn serve(
-    sockets: Sockets,
+    sockets: impl Accept<Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static>,
     router: Router,
     max_connections: usize,
     dropped: Arc<AtomicU64>,
@@ -67,4 +67,119 @@ pub(crate) async fn serve(
     }
     drop(listener);
     open.shutdown().await;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::time::Duration;
+
+    use axum::body::Body;
+    use axum::routing::get;
+    use futures_util::stream;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
+    use tokio::sync::mpsc;
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    impl Accept for mpsc::UnboundedReceiver<DuplexStream> {
+        type Stream = DuplexStream;
+
+        async fn accept(&mut self) -> (DuplexStream, Option<IpAddr>) {
+            let Some(stream) = self.recv().await else { return pending().await };
+            (stream, None)
+        }
+    }
+
+    /// Starts a server for one connection at a time. Returns a function that connects to it.
+    fn server() -> impl Fn() -> DuplexStream {
+        let part = || Ok::<_, std::io::Error>("x".repeat(2_000));
+        let router = Router::new()
+            .route("/short", get(async || "ok"))
+            .route("/long", get(async move || part().unwrap()))
+            .route("/stream", get(async move || Body::from_stream(stream::iter([part()]))))
+            .route("/never", get(pending::<()>));
+        let (clients, listener) = mpsc::unbounded_channel();
+        tokio::spawn(serve(listener, router, 1, Arc::default(), pending()));
+        move || {
+            let (server, client) = duplex(1_000);
+            clients.send(server).unwrap();
+            client
+        }
+    }
+
+    fn request(path: &str) -> String {
+        format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n")
+    }
+
+    async fn ask(client: &mut DuplexStream) {
+        client.write_all(request("/short").as_bytes()).await.unwrap();
+        let mut response = Vec::with_capacity(1_000);
+        client.read_buf(&mut response).await.unwrap();
+        assert!(response.starts_with(b"HTTP/1.1 200"), "{response:?}");
+    }
+
+    /// Returns the seconds until the server closes. An empty write is no progress.
+    async fn seconds_until_closed(client: &mut DuplexStream) -> u64 {
+        let start = Instant::now();
+        sleep(SECOND / 2).await;
+        while client.write(&[]).await.is_ok() {
+            sleep(SECOND).await;
+        }
+        start.elapsed().as_secs()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn connection_stays_130_seconds_between_requests() {
+        let mut client = server()();
+        for pause in [60, 90, 120, 129, 0] {
+            ask(&mut client).await;
+            sleep(pause * SECOND).await;
+        }
+        assert_eq!(seconds_until_closed(&mut client).await, 130);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn connection_stays_after_a_slowly_read_response() {
+        for path in ["/long", "/stream"] {
+            let mut client = server()();
+            client.write_all(request(path).as_bytes()).await.unwrap();
+            sleep(50 * SECOND).await;
+            client.read_exact(&mut [0; 2_000]).await.unwrap();
+            assert_eq!(seconds_until_closed(&mut client).await, 130, "{path}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_exchange_ends_within_a_minute() {
+        for (text, seconds) in [
+            ("GET /sh".to_owned(), 3),
+            (request("/long"), 60),
+            (request("/stream"), 60),
+            (request("/never"), 60),
+            (request("/short") + &request("/long"), 60),
+            (request("/short") + &request("/never"), 60),
+        ] {
+            let mut client = server()();
+            ask(&mut client).await;
+            sleep(10 * SECOND).await;
+            client.write_all(text.as_bytes()).await.unwrap();
+            assert_eq!(seconds_until_closed(&mut client).await, seconds, "{text}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn idle_connection_closes_for_a_new_client() {
+        let connect = server();
+        let mut idle = connect();
+        ask(&mut idle).await;
+        sleep(10 * SECOND).await;
+        let start = Instant::now();
+        ask(&mut connect()).await;
+        assert!(start.elapsed() < SECOND);
+        assert_eq!(seconds_until_closed(&mut idle).await, 0);
+    }
 }
