@@ -179,6 +179,52 @@ async fn request_has_the_method_and_the_headers() {
 }
 
 #[tokio::test]
+async fn request_line_is_ascii_and_headers_are_utf8() {
+    let (url, mut requests) = scripted(|_| vec![head(200, 0)]).await;
+    for (given, sent) in [
+        ("/größe/%C3%A4%2F/100%?q=日&r=%20#ü", "/gr%C3%B6%C3%9Fe/%C3%A4%2F/100%?q=%E6%97%A5&r=%20"),
+        ("?ü", "/?%C3%BC"),
+    ] {
+        let mut check = Check::http(format!("{url}{given}"));
+        check.headers.insert("X-Site".to_owned(), "Zürich\t€".to_owned());
+        assert!(result(check).await.0);
+        let request = requests.recv().await.unwrap();
+        assert!(request.starts_with(&format!("GET {sent} HTTP/1.1\r\n")), "{request}");
+        assert!(request.contains("X-Site: Zürich\t€\r\n"), "{request}");
+    }
+}
+
+#[tokio::test]
+async fn redirect_keeps_the_bytes_of_its_location() {
+    let (target, mut requests) = scripted(|_| vec![head(200, 0)]).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut check = Check::http(format!("http://{}/ä", listener.local_addr().unwrap()));
+    check.follow_redirects = true;
+    tokio::spawn(async move {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        stream.read_buf(&mut Vec::with_capacity(1_000)).await.unwrap();
+        // The path is UTF-8, and the query is Latin-1.
+        let start = format!("HTTP/1.1 302 X\r\ncontent-length: 0\r\nlocation: {target}/ü%20?");
+        stream.write_all(&[start.as_bytes(), b"\xFC\r\n\r\n"].concat()).await.unwrap();
+    });
+    assert_eq!(result(check).await, (true, "HTTP 200 OK".to_owned()));
+    let request = requests.recv().await.unwrap();
+    assert!(request.starts_with("GET /%C3%BC%20?%FC "), "{request}");
+}
+
+#[tokio::test]
+async fn failure_hides_secrets_outside_ascii() {
+    let (url, _) = scripted(|request| {
+        let body = format!("{} schlüssel zürich", request.split(' ').nth(1).unwrap());
+        vec![head(404, body.len()) + &body]
+    })
+    .await;
+    let mut check = Check::http(format!("{url}/größtes-geheimnis?key=schlüssel"));
+    check.headers.insert("X-Key".to_owned(), "zürich".to_owned());
+    assert_eq!(result(check).await.1, "HTTP 404 Not Found: /***?key=*** *** ***");
+}
+
+#[tokio::test]
 async fn request_has_its_body() {
     let (url, mut requests) = scripted(|_| vec![head(200, 0)]).await;
     let mut check = Check::http(url);
@@ -247,6 +293,15 @@ fn invalid_requests_are_refused_without_their_secrets() {
     for (keys, why) in [
         (r#""tcp": "a:1", "method": "GET""#, "only an HTTP check"),
         (r#""http": "http://a/?s3cr3t b""#, "%20"),
+        (r#""http": "http://a/ü?s3cr3t\n""#, "control character"),
+        (r#""http": "http://bücher.example/?s3cr3t""#, "xn--"),
+        (r#""http": "http://ü:s3cr3t@a/ü""#, "without a user"),
+        (r#""grpc": "bücher.example:1/s3cr3t""#, "xn--"),
+        (r#""grpc": "a/bücher""#, "HOST:PORT"),
+        (r#""http": "https://a", "tls_server_name": "bücher.example""#, "xn--"),
+        (r#""http": "http://a", "headers": {"ü": "s3cr3t"}"#, "ASCII letters"),
+        (r#""http": "http://a", "headers": {"a": "üs3cr3t\u007f"}"#, "control character"),
+        (r#""http": "http://a", "headers": {"a": "s3cr3t\u0085"}"#, "control character"),
         (r#""http": "http://a", "method": "get""#, "capital letters"),
         (r#""http": "http://a", "method": """#, "capital letters"),
         (r#""http": "http://a", "headers": {"a s3cr3t": ""}"#, "name of a header"),

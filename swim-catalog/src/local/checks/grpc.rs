@@ -9,7 +9,7 @@ use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Outcome;
-use super::request::Endpoint;
+use super::request::{ASCII_HOST, Endpoint};
 use super::tls::Tls;
 
 /// The name of HTTP/2 in a TLS handshake.
@@ -49,6 +49,9 @@ impl Call {
     /// Reads `HOST:PORT` or `HOST:PORT/SERVICE`.
     pub(super) fn parse(text: String, tls: Option<Tls>) -> Result<Self, String> {
         let (address, service) = text.split_once('/').unwrap_or((&text, ""));
+        if address.rsplit_once(':').is_some_and(|(host, _)| !host.is_ascii()) {
+            return Err(ASCII_HOST.to_owned());
+        }
         let scheme = if tls.is_some() { "https" } else { "http" };
         let endpoint = Endpoint::parse(&format!("{scheme}://{address}{METHOD}"));
         let has_port = |it: &Endpoint| it.uri.port_u16().is_some_and(|port| port != 0);

@@ -18,7 +18,7 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::timeout;
 
-use super::request::Request;
+use super::request::{Request, encode_non_ascii};
 use super::{MAX_OUTPUT, Outcome};
 
 /// Headers that a response may have.
@@ -123,7 +123,10 @@ fn secrets(request: &Request) -> Vec<String> {
     let numbers = body.split(|it: char| !it.is_ascii_digit() && it != '.');
     secrets.extend(numbers.filter(|it| it.len() >= MIN_QUERY_SECRET));
     // Servers differ in whether a plus sign stands for a space.
-    let forms = |it: &str| [it.to_owned(), decode(it), decode(&it.replace('+', "%2B"))];
+    let forms = |it: &str| {
+        let sent = encode_non_ascii(it.as_bytes());
+        [it.to_owned(), sent, decode(it), decode(&it.replace('+', "%2B"))]
+    };
     let mut secrets: Vec<_> = secrets.into_iter().flat_map(forms).collect();
     secrets.retain(|secret| secret.len() >= MIN_SECRET);
     secrets.sort_by_key(|secret| Reverse(secret.len()));
@@ -157,7 +160,8 @@ pub(super) async fn exchange(
         let (head, body) = sender.send_request(message).await?.into_parts();
         let is_redirect = matches!(head.status.as_u16(), 301..=303 | 307 | 308);
         let location = head.headers.get(LOCATION).filter(|_| is_redirect);
-        let location = location.map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned());
+        // The server gets its own bytes back, even if they are not UTF-8.
+        let location = location.map(|it| encode_non_ascii(it.as_bytes()));
         let response = response.insert(Response { status: head.status, location, body: vec![] });
         match response.location {
             Some(_) => drop(timeout(REDIRECT_BODY_TIME, response.read_body(body)).await),

@@ -10,7 +10,7 @@ use super::client_certificate::CertificateFiles;
 use super::command::Command;
 use super::grpc::Call;
 use super::plan::{CheckLabels, Plan, Target, Timing};
-use super::request::{HttpOptions, MAX_BODY, Request, parse_headers, parse_method};
+use super::request::{ASCII_HOST, HttpOptions, MAX_BODY, Request, parse_headers, parse_method};
 use super::tcp::Tcp;
 use super::tls::Tls;
 use super::{
@@ -303,7 +303,10 @@ impl Mistakes {
     }
 
     fn find_in_tls(&mut self, tls: &Tls, target: Option<&Target>) {
-        if tls.server_name.as_deref().is_some_and(|name| ServerName::try_from(name).is_err()) {
+        let server_name = tls.server_name.as_deref();
+        if server_name.is_some_and(|name| !name.is_ascii()) {
+            self.add("tls_server_name", ASCII_HOST);
+        } else if server_name.is_some_and(|name| ServerName::try_from(name).is_err()) {
             self.add("tls_server_name", "tls_server_name is a host name or an IP address");
         }
         let is_plain = matches!(target, Some(Target::Http(request)) if !request.can_use_tls());

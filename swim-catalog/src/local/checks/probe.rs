@@ -172,7 +172,9 @@ impl Probe {
         self.name.get_or_insert_with(|| Arc::clone(&name));
         self.step = Step::Lookup(host.to_owned(), Arc::clone(&name));
         let found = name.addresses().await;
-        self.addresses = found.map_err(|it| it.within(&format!("cannot resolve {host}")))?;
+        // A TCP check accepts any name, because the hosts file may have it.
+        let hint = if host.is_ascii() { "" } else { " (DNS needs its Punycode, with xn--)" };
+        self.addresses = found.map_err(|it| it.within(&format!("cannot resolve {host}{hint}")))?;
         self.addresses.iter_mut().for_each(|address| address.set_port(port));
         Ok(())
     }

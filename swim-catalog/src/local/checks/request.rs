@@ -7,6 +7,7 @@ use hyper::header::{
     USER_AGENT,
 };
 use hyper::{Method, StatusCode, Uri};
+use percent_encoding::{AsciiSet, percent_encode};
 use url::Url;
 
 use super::tls::Tls;
@@ -17,7 +18,23 @@ const MAX_HEADER_BYTES: usize = 8_192;
 pub(super) const MAX_METHOD: usize = 32;
 pub(super) const MAX_BODY: usize = 8_192;
 
-/// The parts of a URL.
+pub(super) const ASCII_HOST: &str =
+    "a host name must be ASCII here: write it in Punycode, as in xn--bcher-kva.example";
+
+/// Percent-encodes the bytes outside ASCII, which a request line cannot have (RFC 9112, section 3).
+/// A `%` stays, so a text that is encoded already does not change.
+pub(super) fn encode_non_ascii(bytes: &[u8]) -> String {
+    percent_encode(bytes, &AsciiSet::EMPTY).to_string()
+}
+
+/// Returns true if the host of a URL has text outside ASCII.
+fn has_non_ascii_host(url: &str) -> bool {
+    let Some((_, rest)) = url.split_once("://") else { return false };
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    !authority.rsplit('@').next().unwrap_or_default().is_ascii()
+}
+
+/// The parts of a URL. They are ASCII.
 #[derive(Clone, PartialEq, Hash)]
 pub(super) struct Endpoint {
     pub(super) uri: Uri,
@@ -28,7 +45,10 @@ pub(super) struct Endpoint {
 
 impl Endpoint {
     pub(super) fn parse(url: &str) -> Option<Self> {
-        let uri: Uri = url.parse().ok()?;
+        if has_non_ascii_host(url) {
+            return None;
+        }
+        let uri: Uri = encode_non_ascii(url.as_bytes()).parse().ok()?;
         let (is_https, default_port) = match uri.scheme_str()? {
             "http" => (false, 80),
             "https" => (true, 443),
@@ -70,6 +90,10 @@ impl Request {
     pub(super) fn parse(url: String, options: HttpOptions, tls: Tls) -> Result<Self, String> {
         let why = if url.contains([' ', '"', '<', '>', '`']) {
             "the URL of a check must percent-encode spaces, quotes, < and >, as in %20"
+        } else if url.contains(|it: char| it.is_ascii_control()) {
+            "the URL of a check has a control character"
+        } else if has_non_ascii_host(&url) {
+            ASCII_HOST
         } else {
             "an HTTP check needs a URL such as http://127.0.0.1:8080/health, without a user"
         };
@@ -148,14 +172,18 @@ pub(super) fn parse_headers(
     let mut headers: Vec<(HeaderName, _)> = Vec::with_capacity(texts.len());
     for (name, value) in texts {
         let name = HeaderName::try_from(name)
-            .map_err(|_| "the name of a header has letters, digits and hyphens")?;
+            .map_err(|_| "the name of a header has ASCII letters, digits and hyphens")?;
         // Each request has this one anyway.
         let is_close = name == CONNECTION && value.eq_ignore_ascii_case("close");
         if !is_close && [CONNECTION, CONTENT_LENGTH, TRANSFER_ENCODING, UPGRADE].contains(&name) {
             return Err(format!("a check cannot set the header {name}"));
         }
-        let value = HeaderValue::try_from(value)
-            .map_err(|_| format!("the header {name} has a control character"))?;
+        // The value goes as UTF-8. hyper alone would accept the control characters outside ASCII.
+        let has_control = value.contains(|it: char| it.is_control() && it != '\t');
+        let value = match HeaderValue::from_bytes(value.as_bytes()) {
+            Ok(value) if !has_control => value,
+            _ => return Err(format!("the header {name} has a control character")),
+        };
         if !is_close && headers.iter().any(|it| it.0 == name) {
             return Err(format!("the header {name} is set twice"));
         }
