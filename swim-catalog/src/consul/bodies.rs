@@ -19,6 +19,9 @@ use crate::status::Status;
 use crate::tagged_address::TaggedAddress;
 use crate::view::member_versions::fnv1a;
 
+/// Begins the ID of the combined check of an instance. The ID of the instance follows.
+pub(super) const COMBINED_CHECK: &str = "service:";
+
 /// Like `json!` for one object, but builds no tree, which takes several times as long as its text.
 macro_rules! object {
     ($($field:ident: $value:expr),* $(; optional $last:ident: $option:expr)? $(,)?) => {{
@@ -239,6 +242,7 @@ impl View {
     }
 
     /// Returns one check that stands for all of an instance, because only its status is published.
+    /// `check_filters` relies on the form of its ID, name and type.
     pub(super) fn service_check<'a>(&self, it: &'a InstanceInfo) -> CheckRow<'a> {
         let (name, reason) = (self.name(it), it.reason.as_deref().unwrap_or_default());
         let row = CheckRow {
@@ -251,7 +255,7 @@ impl View {
         if it.status == Status::Maintenance && !it.is_host_in_maintenance {
             return row.maintenance(reason);
         }
-        let id = ["service:", &it.id].concat().into();
+        let id = [COMBINED_CHECK, &it.id].concat().into();
         // Traefik reads the instances again only when one of these rows changes.
         let notes = it.location.to_string().into();
         CheckRow { id, name, notes, status: status(it.status), output: reason, ..row }

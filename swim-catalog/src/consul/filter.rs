@@ -18,7 +18,7 @@ const MAX_DEPTH: usize = 32;
 pub(super) struct Filter(Option<Arc<Expression>>);
 
 #[derive(Debug)]
-enum Expression {
+pub(super) enum Expression {
     Or(Vec<Self>),
     And(Vec<Self>),
     Not(Box<Self>),
@@ -26,7 +26,7 @@ enum Expression {
 }
 
 #[derive(Debug)]
-enum Test {
+pub(super) enum Test {
     Equals(String),
     Contains(String),
     IsEmpty,
@@ -46,6 +46,10 @@ impl Filter {
                 parser.rest.trim()
             ))),
         }
+    }
+
+    pub(super) fn expression(&self) -> Option<&Expression> {
+        self.0.as_deref()
     }
 
     pub(super) fn is_set(&self) -> bool {
@@ -142,7 +146,7 @@ impl Test {
         }
     }
 
-    fn holds_for(&self, value: &Value) -> bool {
+    pub(super) fn holds_for(&self, value: &Value) -> bool {
         match (self, value) {
             (Self::Equals(text), Value::String(it)) => it == text,
             (Self::Equals(text), Value::Number(it)) => it.as_f64() == text.parse().ok(),

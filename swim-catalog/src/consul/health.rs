@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::api::{Answer, Api};
 use super::bodies::{self, View};
+use super::check_filters::ShownChecks;
 use super::refusal::Refusal;
 use super::watchers::Topic;
 use crate::status::Status;
@@ -17,6 +18,7 @@ use crate::view::listing::{Listing, Listings};
 
 pub(super) async fn service(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["passing", "tag", "near", "node-meta", "filter"])?;
+    ShownChecks { path: &["Checks"], service: Some(&name) }.check(&parameters.filter)?;
     let kept = parameters.index.is_some().then(|| Arc::clone(&api.health_rows));
     let row = move |view: &View, it: Listing| match &kept {
         Some(kept) => kept.get(view, it),
@@ -27,12 +29,14 @@ pub(super) async fn service(State(api): State<Api>, Path(name): Path<String>, ur
 
 pub(super) async fn checks(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["near", "node-meta", "filter"])?;
+    ShownChecks { path: &[], service: Some(&name) }.check(&parameters.filter)?;
     let row = |view: &View, it: Listing| bodies::bytes(view.service_check(&it.info()));
     api.answer_instances(&name, &parameters, row).await
 }
 
 pub(super) async fn node(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["filter"])?;
+    ShownChecks { path: &[], service: None }.check(&parameters.filter)?;
     let body = |all, view: View| {
         let members = Vec::from_iter(view.find_member(&name).map(|it| it.name().to_owned()));
         Ok(bodies::list(parameters.filter.apply(checks_of(&api, members, all, view, |_| true))?))
@@ -42,6 +46,7 @@ pub(super) async fn node(State(api): State<Api>, Path(name): Path<String>, uri: 
 
 pub(super) async fn state(State(api): State<Api>, Path(state): Path<String>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["node-meta", "filter"])?;
+    ShownChecks { path: &[], service: None }.check(&parameters.filter)?;
     // Clients still offer `unknown`, which no check of Consul has.
     let states = ["any", "passing", "warning", "critical", "unknown"];
     let Some(state) = states.into_iter().find(|it| *it == state) else {

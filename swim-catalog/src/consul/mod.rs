@@ -7,6 +7,7 @@ mod agent;
 mod api;
 mod bodies;
 mod catalog;
+mod check_filters;
 mod definitions;
 mod duration;
 mod echoes;
