@@ -23,7 +23,8 @@ use crate::removals::{self, KnownItems};
 use crate::restart::{self, KnownMembers, informed};
 use crate::script;
 use crate::stderr::{MAX_BACKGROUND, Quota};
-use crate::trigger::{ServiceChange, Subscription, Trigger};
+use crate::subscription::Subscription;
+use crate::trigger::{ServiceChange, Trigger};
 
 /// Time after a stop in which waiting member events still start.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
@@ -201,10 +202,10 @@ impl Dispatcher {
         self.runners.iter().any(|runner| runner.handler.wants(kind))
     }
 
-    fn subscribe(&self) -> mpsc::Receiver<ServiceChange> {
+    fn subscribe(&self, handler: &Handler) -> mpsc::Receiver<ServiceChange> {
         let (sender, changes) = mpsc::channel(1);
         // Without a catalog, no change arrives.
-        let _ = self.subscriptions.send(sender);
+        let _ = self.subscriptions.send(Subscription { handler: handler.clone(), changes: sender });
         changes
     }
 
@@ -256,7 +257,7 @@ impl Dispatcher {
                     self.last_number += 1;
                     let (id, missed) = (self.last_number, self.missed.for_handler());
                     let (queue, quota) = (Queue::default(), Quota::new(&self.background));
-                    let services = handler.wants("service").then(|| self.subscribe());
+                    let services = handler.wants("service").then(|| self.subscribe(&handler));
                     Runner { id, handler: Arc::new(handler), queue, missed, quota, services }
                 }
             };

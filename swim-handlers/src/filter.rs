@@ -100,6 +100,12 @@ impl Handler {
         self.filters.iter().any(|filter| filter.kind == kind)
     }
 
+    /// Returns the name in each filter for services. `None` stands for all services.
+    #[cfg(feature = "catalog")]
+    pub(crate) fn services(&self) -> impl Iterator<Item = Option<&str>> {
+        self.filters.iter().filter(|it| it.kind == "service").map(|it| it.name.as_deref())
+    }
+
     /// Returns whether an event triggers the command.
     pub(crate) fn matches(&self, trigger: &Trigger) -> bool {
         let is_known = self.input != Input::Serf || !UNKNOWN_TO_SERF.contains(&trigger.kind());

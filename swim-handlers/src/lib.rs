@@ -25,6 +25,7 @@ pub mod script;
 pub mod services;
 mod shell;
 pub mod stderr;
+mod subscription;
 mod trigger;
 
 use std::path::Path;
@@ -40,7 +41,8 @@ pub use command::Surroundings;
 use dispatcher::{Dispatcher, Sources};
 use filter::Handler;
 use missed::MissedEvents;
-pub use trigger::{ServiceChange, Subscription};
+pub use subscription::Subscription;
+pub use trigger::ServiceChange;
 
 /// Time limit for the end of the commands. It is a little longer than the dispatcher takes.
 const STOP_TIMEOUT: Duration = Duration::from_millis(7_200);

@@ -66,9 +66,6 @@ impl ServiceChange {
     pub(crate) const GONE: &str = "gone";
 }
 
-/// The channel on which one handler receives the instances and their changes.
-pub type Subscription = tokio::sync::mpsc::Sender<ServiceChange>;
-
 impl MemberChange {
     pub(super) fn is_live(&self) -> bool {
         matches!(self.body.state.as_deref(), Some("alive" | "suspect"))

@@ -28,6 +28,12 @@ impl Configured {
     }
 }
 
+/// Where the parts of a handler were given.
+struct Places {
+    filter: Place,
+    command: Place,
+}
+
 pub(crate) fn timeout() -> Kind<Duration> {
     kind::time("1ms"..="1h")
 }
@@ -37,26 +43,46 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Configured> {
     for given in input.overrides {
         let handler =
             flag.parse(given, report).map(|handler| Configured { handler, timeout: None });
-        handlers.extend(handler.map(|handler| (handler, given.place.clone())));
+        let places = Places { filter: given.place.clone(), command: given.place.clone() };
+        handlers.extend(handler.map(|handler| (handler, places)));
     }
     for table in input.tables("[[event_handlers]]", report) {
         handlers.extend(read_table(&table, input, report));
     }
-    for (Configured { handler, .. }, place) in &handlers {
+    for (index, (Configured { handler, .. }, places)) in handlers.iter().enumerate() {
+        report.set_place(&filter_key(index), places.filter.clone().without_value());
         // The command is not shown, because it may have a secret.
         if let Some(warning) = script::warning(handler) {
-            report.warn(place.clone().without_value(), warning);
+            report.warn(places.command.clone().without_value(), warning);
         }
     }
     handlers.into_iter().map(|(handler, _)| handler).collect()
 }
 
-/// Returns a handler with the place of its command.
+/// Warns of the handlers that are meant for a service without a port.
+#[cfg(feature = "catalog")]
+pub(crate) fn check_ports(
+    handlers: &[Configured],
+    services: &[swim_catalog::Service],
+    report: &mut Report,
+) {
+    for (index, Configured { handler, .. }) in handlers.iter().enumerate() {
+        for warning in swim_handlers::services::port_warnings(handler, services) {
+            report.warn(report.place(&filter_key(index)), warning);
+        }
+    }
+}
+
+/// Returns the key under which the report has the place of a handler's filter.
+fn filter_key(index: usize) -> String {
+    format!("event_handlers[{index}].filter")
+}
+
 fn read_table(
     table: &Entry<'_>,
     input: &Input<'_>,
     report: &mut Report,
-) -> Option<(Configured, Place)> {
+) -> Option<(Configured, Places)> {
     let entries = table.entries(report);
     for entry in entries.iter().filter(|entry| !KEYS.contains(&entry.key)) {
         hints::report_unknown(entry, &KEYS, input.table, report);
@@ -73,5 +99,6 @@ fn read_table(
         report.error(place, "expected a command for the shell, in quotes");
         return None;
     };
-    filters.and(Some((Configured { handler, timeout }, place)))
+    let filter = filter.map_or_else(|| place.clone(), Entry::place);
+    filters.and(Some((Configured { handler, timeout }, Places { filter, command: place })))
 }

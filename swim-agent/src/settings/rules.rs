@@ -73,6 +73,7 @@ fn check_services(settings: &Settings, report: &mut Report) {
         let why = format!("{error} (services count towards kv_member_limit and kv_total_limit)");
         report.error(report.place("services"), why);
     }
+    crate::settings::handlers::check_ports(&settings.event_handlers, &settings.services, report);
 }
 
 /// Checks that the seeds and the advertised address are in the allowed networks.

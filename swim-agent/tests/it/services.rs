@@ -352,3 +352,57 @@ fn ready_can_wait_for_own_checks() {
     a.ok(&["service", "pass", "web"]);
     a.ok(&["ready", "--checks", "--wait=1m"]);
 }
+
+const NO_PORT: &str = "because it has no port";
+
+#[test]
+fn check_config_warns_of_handler_without_port() {
+    let (worker, web) =
+        ("[[services]]\nname = 'Worker'\n", "[[services]]\nname = 'web'\nport = 1\n");
+    for (filter, services, is_warned) in [
+        ("service:worker", &[worker, web][..], true),
+        ("json,member-join,service:web,service:WORKER", &[worker, web], true),
+        ("service", &[worker], true),
+        ("service", &[worker, web], false),
+        ("service:web", &[worker, web], false),
+        ("service:remote", &[worker], false),
+        ("user:worker,*", &[worker], false),
+    ] {
+        let handler = format!("[[event_handlers]]\ncommand = 'true'\nfilter = '{filter}'\n");
+        let both = file("handler-without-port.toml", &(handler + &services.concat()));
+        let only_services = file("service-without-port.toml", &services.concat());
+        let flag = format!("--event-handler={filter}=true");
+        for (arguments, place) in [
+            (&["check-config", &both][..], ":3: event_handlers[0].filter"),
+            (&["check-config", &only_services, &flag], "--event-handler"),
+        ] {
+            let output = run(arguments);
+            let text = stderr(&output);
+            assert!(output.status.success(), "{text}");
+            assert_eq!(text.lines().count(), usize::from(is_warned), "{filter}: {text}");
+            let has_all = [place, "Worker", NO_PORT].iter().all(|part| text.contains(part));
+            assert_eq!(has_all, is_warned, "{filter}: {text}");
+        }
+    }
+}
+
+#[test]
+fn log_warns_of_each_service_without_port() {
+    let config = |name| file("logged-without-port.toml", &format!("[[services]]\nname = '{name}'"));
+    let handler =
+        "--event-handler=service:first,service:reloaded,service:added,service:remote=true";
+    let a = Agent::start("a", &["--config", &config("first"), handler]);
+    a.until_log(&format!("\"first\", {NO_PORT}"));
+    config("reloaded");
+    a.ok(&["reload"]);
+    a.until_log(&format!("\"reloaded\", {NO_PORT}"));
+    for words in [&["other"][..], &["added"], &["added", "--id=added-2"]] {
+        a.ok(&[&["service", "add"], words].concat());
+    }
+    a.until_log(&format!("\"added\" on \"a\", {NO_PORT}"));
+    let b = Agent::join("b", &a);
+    b.ok(&["service", "add", "remote"]);
+    let log = a.until_log(&format!("\"remote\" on \"b\", {NO_PORT}"));
+    let warnings = log.lines().filter(|it| it.contains("WARN") && it.contains(NO_PORT));
+    assert_eq!(warnings.count(), 4, "{log}");
+}
