@@ -3,6 +3,8 @@
 //! A stream's comments fit into the socket's buffer, so its writes go on succeeding while the kernel
 //! retransmits for a quarter of an hour. `TCP_USER_TIMEOUT` would also end a client that is alive
 //! and has stopped reading. So this asks the kernel when the client has last acknowledged anything.
+//!
+//! If the client had stopped reading before it vanished, the end takes about four minutes.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
