@@ -47,6 +47,7 @@ impl Lists {
                 }
             };
             // A new service does not inherit the maintenance of one that is no longer configured.
+            // That one is still in maintenance if it returns to the configuration first.
             if !is_replaced && !self.configured.contains_key(id) {
                 stored.maintenance.remove(id);
             }
