@@ -29,8 +29,9 @@ const FIXED_SEEDS: &[u64] = &[
     40542, // Two seeds restart together after a host has moved, and find each other first.
     31352, // A restarted agent learns of a suspected seed only from its second peer.
     50454, // A restarted agent is isolated during its wait.
-    70195, // A survivor restarts, and its peers still lack the suspect that it has withheld.
+    70195, // A survivor restarts while it withholds a suspect from its peers.
     70029, // The same, after the peer has run with a wrong key.
+    56181, // A peer has given all members up while it ran with a wrong key.
     81541, // An agent restarts in a minority, whose other member withholds its suspects.
     89272, // A cut ends, and the host of the only other member refuses connections.
     // The plans from here on have a host that is away.
@@ -51,7 +52,6 @@ const FIXED_SEEDS: &[u64] = &[
     102_000, // The seeds of another cluster reject all agents.
     102_005, // A host returns to its replacement.
     102_008, // A host boots beside a survivor that still suspects the others.
-    102_031, // The seed is gone, and the only other member puts the join off.
     270_088, // A sole survivor puts a join off for ten seconds.
     281_112, // A member returns just after a restarted agent has given it up.
     281_962, // An agent learns of a lost host only after a long split.

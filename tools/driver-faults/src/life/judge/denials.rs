@@ -75,7 +75,7 @@ fn is_known_to_peer(agent: Agent<'_>, member: Member) -> bool {
         && agent.peers().any(|(peer, time)| {
             (is_due || is_source(peer))
                 && gives(peer).min(time) > EXCHANGE_TIME
-                && peer.time_knowing() > EXCHANGE_TIME
+                && agent.is_informed_by(peer)
                 && !was_away_from(peer, member)
         })
 }
@@ -86,7 +86,11 @@ fn was_away_from(peer: Agent<'_>, member: Member) -> bool {
     let mut apart = moments.take_while(|(it, _)| it.time_linked(peer.latest_of(member)).is_none());
     apart.any(|(it, sample)| {
         let has_woken = it.time_awake() < it.age().min(SLACK);
-        has_woken || it.time_isolated() > 0 && sample.services().is_some_and(|it| it.is_stale)
+        // Hosts that refuse connections isolate nobody, but send no acks either.
+        let was_alone = it.time_without_peers() > EXCHANGE_TIME && it.list().live.contains(&member);
+        has_woken
+            || was_alone
+            || it.time_isolated() > 0 && sample.services().is_some_and(|it| it.is_stale)
     })
 }
 
@@ -132,8 +136,8 @@ fn is_late(agent: Agent<'_>, member: Member) -> bool {
         let lacks = |it: &Sample| !it.has_service_of(member) || !it.is_current();
         let mut since_start = peer.samples().take_while(|it| it.at >= agent.life.time.start);
         agent.has_met(peer.life.member)
-            && since_start.any(lacks)
-            && (is_old || peer.lineage().any(has_seen_end))
+            && (since_start.any(lacks) && (is_old || peer.lineage().any(has_seen_end))
+                || has_given_up(peer.at(agent.life.time.start), member))
     };
     let has_waited = agent.age() >= agent.plan.lone_time()
         || agent.first_contact().is_some_and(|at| agent.now - at >= agent.plan.tolerate_pause);

@@ -33,13 +33,7 @@ fn objection(agent: Agent<'_>, question: Question) -> Option<&'static str> {
         }
         let steady = || agent.peers().filter(|(_, time)| *time > EXCHANGE_TIME).map(|(it, _)| it);
         let is_back = |member| steady().any(|it| it.life.member == member);
-        // A peer that does not pass a late member on may still suspect it, and awaits its verdict.
-        let awaits_verdict = |peer: Agent<'_>| {
-            let verdict_age = |member| peer.time_with(|list| !list.live.contains(member));
-            let mut late = former.iter().filter(|it| !agent.has_met(**it) && !is_back(**it));
-            late.any(|it| peer.has_met(*it) && verdict_age(it) <= Some(SLACK))
-        };
-        if steady().any(|peer| peer.time_knowing() > EXCHANGE_TIME && !awaits_verdict(peer)) {
+        if steady().any(|peer| agent.is_informed_by(peer)) {
             return Some("error although a peer knows the cluster");
         }
         if former.union(&agent.list().live).all(|member| is_back(*member)) {

@@ -76,8 +76,17 @@ impl Agent<'_> {
         }
     }
 
+    /// Returns true if row 2 applies. A peer does not know the cluster while it suspects a member
+    /// that this agent awaits.
+    pub(super) fn is_informed_by(self, peer: Self) -> bool {
+        let mut awaited = self.live_at_stop();
+        awaited.retain(|member| !self.has_met(*member) && peer.has_met(*member));
+        let since_verdicts = peer.time_with(|list| list.live.is_disjoint(&awaited));
+        peer.time_knowing() > EXCHANGE_TIME && since_verdicts > Some(SLACK)
+    }
+
     /// Returns for how long it has surely known the cluster.
-    pub(super) fn time_knowing(self) -> Millis {
+    fn time_knowing(self) -> Millis {
         let joined_for = self
             .time_while(|it, sample| it.first_contact().is_some() || sample.services().is_some());
         let old_for = joined_for.saturating_sub(self.plan.wait_in_touch());
