@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import shutil
+import signal
 import subprocess
 import tempfile
 from collections.abc import Iterator, Mapping
@@ -33,7 +34,11 @@ class Lab:
         self.close()
 
     def close(self) -> None:
-        for process in [*self._processes, *(it.process for it in self.running())]:
+        processes = [*self._processes, *(it.process for it in self.running())]
+        # Waiting for each in turn would give the survivors time to fill the cores with reports.
+        for process in processes:
+            process.send(signal.SIGKILL)
+        for process in processes:
             process.end()
         if self._is_temporary:
             shutil.rmtree(self.folder, ignore_errors=True)

@@ -3,17 +3,24 @@
 
     cargo build --release
     tools/scripts/compare_serf.py [--quick] [--only serf|swim] [--steps idle crash ...]
+    tools/scripts/compare_serf.py --agents 300 [--rate 8] [--pause 4] [--steps ...]
 
 The script runs four agents of one kind on loopback addresses, then four of the other. Both use
-their default LAN profile and their own commands. It needs Debian's package `serf`, and installs it
-if permitted. It ends only processes that it has started, by their id.
+their default LAN profile and their own commands. With `--agents`, it starts that many at a given
+rate, and then measures a crash, a silent host and a pause of a third (`crowd.py`). `taskset` selects
+the cores. The script ends all its agents, also when it is interrupted, and no other process.
+
+Serf need not be installed. On Debian, this unpacks it for `--serf serf/usr/bin/serf`:
+
+    apt-get download serf && dpkg-deb -x serf_*.deb serf
 
 Figures are the median and the worst of several runs. The time of a command includes its start.
-Linux only; needs Python 3.11 and no packages.
+Linux only; needs Python 3.11 and `setpriv` of util-linux.
 """
 import argparse
 import os
 import re
+import resource
 import secrets
 import shutil
 import signal
@@ -25,6 +32,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
+import crowd
 from serf_and_swim import Serf, Swim
 
 from lab import Failure, Lab, seconds_until, wait
@@ -209,40 +217,60 @@ def stripped(binary, directory):
     return os.path.getsize(copy) / 2**20
 
 
-def find_serf():
-    """Returns the path of Debian's `serf`. Installs it if permitted."""
-    if not shutil.which("serf") and os.geteuid() == 0 and shutil.which("apt-get"):
-        subprocess.run(["apt-get", "install", "-y", "--no-install-recommends", "serf"],
-                       stdout=subprocess.DEVNULL, check=False)
-    return shutil.which("serf") or sys.exit("serf is missing: apt-get install serf (Debian), or --only swim")
-
-
-def package():
-    found = subprocess.run(["dpkg-query", "-W", "-f", "${Version}", "serf"], capture_output=True, text=True, check=False)
-    return found.stdout or "of unknown version"
+def interrupt(number, _frame):
+    """Unwinds to the lab, which ends the agents. A second signal must not stop that."""
+    for each in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(each, signal.SIG_IGN)
+    sys.exit(128 + number)
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--binary", default="target/release/swim")
+    parser.add_argument("--serf", default="serf", help="path of Serf's program")
     parser.add_argument("--base", default="127.66", help="first half of the loopback addresses")
     parser.add_argument("--only", choices=["serf", "swim"])
-    parser.add_argument("--steps", nargs="+", choices=Comparison.STEPS, default=Comparison.STEPS, metavar="STEP",
-                        help=f"run only these steps: {' '.join(Comparison.STEPS)}")
+    parser.add_argument("--steps", nargs="*", metavar="STEP",
+                        help=f"run only these steps: {' '.join(Comparison.STEPS)}; "
+                             f"with --agents: {' '.join(crowd.STEPS)}, or none for the start alone")
     parser.add_argument("--quick", action="store_true", help="run each step once or twice, as a check")
+    parser.add_argument("--logs", type=Path, help="keep the logs in this new folder")
+    many = parser.add_argument_group("hundreds of agents")
+    many.add_argument("--agents", type=int, help="their number, from 10 to 10,000")
+    many.add_argument("--rate", type=float, default=8, help="starts per second (default: 8)")
+    many.add_argument("--pause", type=float, default=4, help="seconds for which a third pauses (default: 4)")
+    many.add_argument("--limit", type=float, default=180, help="seconds to wait for each result (default: 180)")
     args = parser.parse_args()
-    if not os.access(args.binary, os.X_OK):
-        sys.exit(f"{args.binary} is missing: cargo build --release, or --binary")
+    known = Comparison.STEPS if args.agents is None else crowd.STEPS
+    steps = known if args.steps is None else args.steps
+    if not set(steps) <= set(known):
+        parser.error(f"the steps are: {' '.join(known)}")
+    if args.agents is not None and not (10 <= args.agents <= 10_000 and args.rate > 0):
+        parser.error("--agents must be from 10 to 10,000, and --rate above 0")
+    if args.logs and args.logs.exists():
+        parser.error(f"{args.logs} exists already")
+    programs = {}
+    for kind, given, remedy in ((Serf, args.serf, "--serf PATH, or --only swim"),
+                                (Swim, args.binary, "cargo build --release, or --binary PATH")):
+        if args.only in (None, kind.name):
+            programs[kind] = os.path.abspath(shutil.which(given) or sys.exit(f"{given} is missing: {remedy}"))
+    for each in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(each, interrupt)
+    # The script keeps the log of each agent open.
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     columns = {}
-    with Lab(args.binary) as lab:
-        for kind, binary in ((Serf, None), (Swim, lab.program)):
-            if args.only in (None, kind.name):
-                comparison = Comparison(kind(binary or find_serf(), args.base, lab), args.quick)
-                columns[kind.name] = comparison.column
-                comparison.run(args.steps)
+    for kind, program in programs.items():
+        with Lab(program, args.logs) as lab:
+            if args.agents is None:
+                comparison = Comparison(kind(program, args.base, lab), args.quick)
+                comparison.run(steps)
+            else:
+                comparison = crowd.Crowd(kind(program, args.base, lab), args.agents, args.rate, args.pause, args.limit)
+                comparison.run(steps, 1 if args.quick else 3)
+            columns[kind.name] = comparison.column
     rows = list(dict.fromkeys(row for column in columns.values() for row in column))
-    names = {"serf": f"Serf ({package()})" if "serf" in columns else "", "swim": "swim"}
-    print(f"\n| 4 agents, {os.cpu_count()} cores | " + " | ".join(names[name] for name in columns) + " |")
+    print(f"\n| {args.agents or 4} agents, {len(os.sched_getaffinity(0))} cores | " + " | ".join(columns) + " |")
     print("|---|" + "---|" * len(columns))
     for what in rows:
         print(f"| {what} | " + " | ".join(column.get(what, "-") for column in columns.values()) + " |")

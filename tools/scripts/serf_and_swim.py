@@ -1,9 +1,12 @@
 """Starts and queries the agents of `compare_serf.py`."""
 import json
+import math
 import os
 import subprocess
 import sys
 import time
+
+from lab import http_client
 
 
 class FinishedCommand:
@@ -26,14 +29,18 @@ class Kind:
     def __init__(self, binary, base, lab):
         self.binary, self.base, self.lab, self.directory = binary, base, lab, lab.folder
 
-    def start(self, index, join=None, handlers=()):
+    def start(self, index, join=None, handlers=(), timed=True):
         command = self.command(index, self.host(index), join and self.host(join), handlers)
-        agent = self.lab.start(f"{self.name}-{index}", command, timed=True)
+        if not self.host(index).startswith("127."):
+            sys.exit(f"{self.host(index)} is not a loopback address")
+        # The kernel ends the agent if the script is killed, or interrupted within this start.
+        command = ["setpriv", "--pdeathsig", "KILL", *command]
+        agent = self.lab.start(f"{self.name}-{index}", command, timed=timed)
         agent.index, agent.name = index, f"n{index}"
         return agent
 
     def host(self, index):
-        return f"{self.base}.{self.net}.{index}"
+        return f"{self.base}.{self.net + index // 250 * 2}.{index % 250 + 1}"
 
     def run(self, agent, *arguments, limit=30):
         return FinishedCommand([self.binary, *arguments], {self.variable: f"{self.host(agent.index)}:7373"}, limit)
@@ -52,6 +59,8 @@ class Serf(Kind):
     list = ("members", "-format", "json")
     event, query = ("event", "-coalesce=false"), ("query",)
     joined, died = r"EventMemberJoin: {}\b", r"EventMemberFailed: {}\b"
+    change = rb"EventMember(?:Join|(?P<dead>Failed)): n(?P<index>\d+)"
+    complete_lines = math.inf
 
     def command(self, index, host, join, handlers):
         config = os.path.join(self.directory, f"serf-{index}.json")
@@ -60,7 +69,7 @@ class Serf(Kind):
         command = [self.binary, "agent", f"-node=n{index}", f"-bind={host}:7946", f"-rpc-addr={host}:7373",
                    f"-config-file={config}"]
         command += [f"-event-handler={handler}" for handler in handlers]
-        return command + ([f"-join={join}:7946"] if join else [])
+        return command + ([f"-retry-join={join}:7946", "-retry-interval=1s"] if join else [])
 
 
 class Swim(Kind):
@@ -68,6 +77,16 @@ class Swim(Kind):
     list = ("members", "--format", "json")
     event, query = ("event",), ("query",)
     joined, died = r"member joined.*member={}\b", r"member died.*member={}\b"
+    change = rb": member (?:(?P<dead>died|left)|\w+) member=n(?P<index>\d+)"
+    complete_lines = 1200  # see swim-node/src/view/log.rs
+
+    def listed(self, index):
+        """Returns the indexes of the members that are alive or suspect, or None without an answer."""
+        try:
+            members = json.loads(http_client.request(f"{self.host(index)}:7373", "/v1/members", limit=2).text)["members"]
+        except (OSError, ValueError, KeyError):
+            return None
+        return {int(m["name"][1:]) for m in members if m["state"] in ("alive", "suspect")}
 
     def command(self, index, host, join, handlers):
         config = os.path.join(self.directory, f"swim-{index}.toml")
@@ -75,8 +94,6 @@ class Swim(Kind):
             f.write('[metadata]\nrole = "a"\n')
         command = [self.binary, "agent", "--name", f"n{index}", "--bind", f"{host}:7946", "--http-addr",
                    f"{host}:7373", "--config", config]
-        if not host.startswith("127."):
-            sys.exit(f"{host} is not a loopback address")
         for handler in handlers:
             command += ["--event-handler", handler]
         return command + (["--join", f"{join}:7946"] if join else [])
