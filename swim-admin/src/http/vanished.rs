@@ -4,7 +4,8 @@
 //! retransmits for a quarter of an hour. `TCP_USER_TIMEOUT` would also end a client that is alive
 //! and has stopped reading. So this asks the kernel when the client has last acknowledged anything.
 //!
-//! If the client had stopped reading before it vanished, the end takes about four minutes.
+//! If the client had stopped reading before it vanished, the end takes up to about four minutes. It
+//! needs two unanswered probes of the full window, and these are up to two minutes apart.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
