@@ -86,8 +86,8 @@ impl Answers {
         let mut room = if need == Need::Reliable { 0 } else { DATAGRAM_BYTES };
         let sent: Vec<&Sent> = self.under_way().filter(|sent| sent.to == *from).collect();
         for request in requests.into_iter().filter(|request| store.get(request.member).is_some()) {
-            let has = (request.history, request.version);
-            if sent.iter().any(|sent| sent.answered.get(request.member) == Some(&has)) {
+            let theirs = (request.history, request.version);
+            if sent.iter().any(|sent| sent.answered.get(request.member) == Some(&theirs)) {
                 continue;
             }
             if room > 0 {
@@ -99,7 +99,7 @@ impl Answers {
                     continue;
                 }
             }
-            long.insert(request.member.into(), (request.history, request.version));
+            long.insert(request.member.into(), theirs);
         }
         datagrams.flush(cx);
         if let Some(waiting) = self.waiting.iter_mut().find(|it| it.peer == *from) {
@@ -119,12 +119,11 @@ impl Answers {
     pub(crate) fn cancel_slow(&mut self, cx: &mut Context<'_>, store: &Store, own_fetch: Duration) {
         let now = cx.now();
         self.sent.retain(|sent| sent.transfer.is_under_way());
-        let limit = SLOW_ANSWER.max(SLOW_FACTOR * own_fetch);
+        let time_limit = SLOW_ANSWER.max(SLOW_FACTOR * own_fetch);
         for sent in &mut self.sent {
-            let needed = sent.len as f64 * RELAY_CHECK.div_duration_f64(limit);
-            if sent.check.take_if(|due| *due <= now).is_some()
-                && (sent.transfer.acknowledged() as f64) < needed
-            {
+            let is_check_due = sent.check.take_if(|due| *due <= now).is_some();
+            let bytes_due = sent.len as f64 * RELAY_CHECK.div_duration_f64(time_limit);
+            if is_check_due && (sent.transfer.acknowledged() as f64) < bytes_due {
                 sent.transfer.cancel();
                 let heads = sent.answered.keys().filter_map(|it| Some(store.get(it)?.head(it)));
                 send(cx, &sent.to, &Frame::Items(None, heads.collect()).encode());
@@ -137,12 +136,13 @@ impl Answers {
     /// Returns true if the owners could give these answers, and the peer has not been left to them
     /// before. It may not reach them.
     fn can_leave_to_owners(&self, cx: &Context<'_>, peer: &MemberId, answered: &Asked) -> bool {
-        let cancelled = || self.cancelled.iter().filter(|(to, _)| to == peer);
+        let was_cancelled = |member: &str, theirs| {
+            self.cancelled.iter().any(|(to, asked)| to == peer && asked.get(member) == Some(theirs))
+        };
         cx.has_link(peer)
-            && answered.iter().all(|(member, has)| {
-                cx.is_peer(member)
-                    && cancelled().all(|(_, earlier)| earlier.get(member) != Some(has))
-            })
+            && answered
+                .iter()
+                .all(|(name, theirs)| cx.is_peer(name) && !was_cancelled(name, theirs))
     }
 
     pub(crate) fn under_way(&self) -> impl Iterator<Item = &Sent> {

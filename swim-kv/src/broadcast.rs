@@ -39,12 +39,12 @@ struct ByDepth(BTreeMap<Option<u8>, Datagrams>);
 impl ByDepth {
     fn add(&mut self, cx: &mut Context<'_>, children: Vec<(&MemberId, Reach)>, mut item: Item<'_>) {
         for (child, reach) in children {
-            let depth;
-            (depth, item.range_end) = match reach {
+            let (depth, range_end) = match reach {
                 Reach::All => (None, None),
                 Reach::Ring(end) => (None, Some(end)),
                 Reach::Zones { depth, end } => (Some(depth), Some(end)),
             };
+            item.range_end = range_end;
             self.0.entry(depth).or_insert_with(|| Datagrams::at_depth(depth)).add(cx, child, &item);
         }
     }
@@ -109,11 +109,17 @@ impl Broadcast {
                 return now - *since < MAX_WAIT;
             };
             let children = self.tree.children(duty.reach);
-            let is_same = replica.stamp.history == duty.stamp.history;
-            let base = duty.base.filter(|_| is_same && !children.is_empty());
-            let item = base.map(|base| replica.item_since(member, base));
-            let item = item.filter(|item| Datagrams::fits(cx, item));
-            by_depth.add(cx, children, item.unwrap_or_else(|| replica.head(member)));
+            let is_same_history = replica.stamp.history == duty.stamp.history;
+            let mut item = match duty.base {
+                Some(base) if is_same_history && !children.is_empty() => {
+                    replica.item_since(member, base)
+                }
+                _ => replica.head(member),
+            };
+            if !Datagrams::fits(cx, &item) {
+                item = replica.head(member);
+            }
+            by_depth.add(cx, children, item);
             false
         });
         self.duties = duties;

@@ -64,6 +64,10 @@ impl Want {
         self.size > DATAGRAM_BYTES
     }
 
+    fn is_receiving(&self, cx: &Context<'_>) -> bool {
+        self.asked.as_ref().is_some_and(|(member, _)| cx.is_receiving_from(member))
+    }
+
     /// Returns true at the try before which the version should have begun to arrive.
     fn is_overdue(&self) -> bool {
         self.tries == if self.is_long() { LINK_TRIES } else { SILENT_TRIES }
@@ -71,19 +75,21 @@ impl Want {
 
     /// Returns the member to ask now, or `None` while the answer seems to arrive.
     fn next_source(&mut self, cx: &Context<'_>, owner: &str, tree: &Tree) -> Option<MemberId> {
-        let asked = self.asked.as_ref().filter(|_| self.is_long());
-        let asked = asked.filter(|(member, _)| cx.is_peer(member.as_str()) && cx.has_link(member));
-        let is_arriving = asked.is_some_and(|(member, _)| cx.is_receiving_from(member));
-        let was_arriving = std::mem::replace(&mut self.is_arriving, is_arriving);
-        match asked {
-            Some((member, at)) if is_arriving => {
+        let was_arriving = std::mem::take(&mut self.is_arriving);
+        // Only a link shows the progress of a long answer.
+        if let Some((member, asked_at)) = &self.asked
+            && self.is_long()
+            && cx.is_peer(member.as_str())
+            && cx.has_link(member)
+        {
+            self.is_arriving = cx.is_receiving_from(member);
+            if self.is_arriving {
                 (self.due, self.tries) = (cx.now() + TIMEOUT, 1);
-                return (cx.now() - *at >= RECEIVING_TIMEOUT).then(|| member.clone());
+                return (cx.now() - *asked_at >= RECEIVING_TIMEOUT).then(|| member.clone());
             }
-            Some((member, _)) if self.tries < LINK_TRIES && !was_arriving => {
+            if self.tries < LINK_TRIES && !was_arriving {
                 return Some(member.clone());
             }
-            _ => {}
         }
         // The owner has every version, and a signature that is valid now.
         let owner = MemberId::from(owner);
@@ -121,15 +127,14 @@ impl Fetcher {
                 (want.stamp, want.size, want.source) = (stamp, size, source.clone());
             }
         } else if self.wants.len() < max {
-            let (source, asked) = (source.clone(), None);
             let want = Want {
                 stamp,
                 size,
-                source,
+                source: source.clone(),
                 since: now,
                 due: now,
                 tries: 0,
-                asked,
+                asked: None,
                 is_arriving: false,
             };
             self.wants.insert(member.into(), want);
@@ -139,16 +144,17 @@ impl Fetcher {
 
     /// Notes that the copy of a member is at this stamp now.
     pub(crate) fn handle_progress(&mut self, member: &str, stamp: Stamp, now: Instant) {
-        if let Some(want) = self.wants.get(member).filter(|want| want.is_long()) {
+        let Some(want) = self.wants.get_mut(member) else { return };
+        if want.is_long() {
             self.last_duration = now - want.since;
         }
-        match self.wants.get_mut(member) {
-            Some(want) if want.stamp > stamp => {
-                (want.since, want.due, want.tries, self.next) = (now, now, 0, Some(now));
-                (want.asked, want.is_arriving) = (None, false);
-            }
-            _ => self.give_up(member),
+        if want.stamp <= stamp {
+            return self.give_up(member);
         }
+        // A later version is still missing, and its tries start anew.
+        (want.since, want.due, want.tries) = (now, now, 0);
+        (want.asked, want.is_arriving) = (None, false);
+        self.next = Some(now);
     }
 
     /// Asks again at once: membership knows more, or the answer could not be used.
@@ -170,7 +176,7 @@ impl Fetcher {
         if let Some(want) = self.wants.get_mut(member)
             && want.stamp == stamp
             && (want.source == *from || has_departed(cx, member))
-            && !want.asked.as_ref().is_some_and(|(asked, _)| cx.is_receiving_from(asked))
+            && !want.is_receiving(cx)
         {
             (want.source, want.tries) = (from.clone(), 0);
             self.retry(member, true, cx.now());
@@ -225,19 +231,17 @@ impl Fetcher {
         }
         let mut due: BTreeMap<MemberId, Vec<(&str, &mut Want)>> = BTreeMap::new();
         self.wants.retain(|member, want| {
-            want.due > now
-                || match store.age(cx, member, want.stamp) {
-                    Age::Old => false,
-                    Age::Early => {
-                        want.due = want.since + EARLY_WAIT;
-                        now < want.due
-                    }
-                    Age::New => {
-                        let is_arriving =
-                            || want.asked.as_ref().is_some_and(|(it, _)| cx.is_receiving_from(it));
-                        want.tries < MAX_TRIES || want.is_long() && is_arriving()
-                    }
+            if want.due > now {
+                return true;
+            }
+            match store.age(cx, member, want.stamp) {
+                Age::Old => false,
+                Age::Early => {
+                    want.due = want.since + EARLY_WAIT;
+                    now < want.due
                 }
+                Age::New => want.tries < MAX_TRIES || want.is_long() && want.is_receiving(cx),
+            }
         });
         for (member, want) in self.wants.iter_mut().filter(|(_, want)| want.due <= now) {
             if let Some(source) = want.next_source(cx, member, &broadcast.tree) {
@@ -269,23 +273,23 @@ fn fetch(
 ) {
     wants.sort_by_key(|(_, want)| want.size);
     let has_link = cx.has_link(source);
-    let is_long_wait = |want: &Want| want.tries > 0 && want.is_long();
-    let is_late = wants.iter().any(|(_, want)| want.tries >= SILENT_TRIES || is_long_wait(want));
+    let is_long_retry = |want: &Want| want.tries > 0 && want.is_long();
+    let is_late = wants.iter().any(|(_, want)| want.tries >= SILENT_TRIES || is_long_retry(want));
     let need = if is_late { Need::Reliable } else { Need::BestEffort };
     if wants.iter().any(|(_, it)| it.tries >= SILENT_TRIES && it.size < cx.max_datagram_frame()) {
         cx.report_silence(source);
     }
-    let (mut requests, mut bytes) = (Vec::new(), 0_u32);
+    let (mut requests, mut queued_bytes) = (Vec::new(), 0_u32);
     for (member, want) in wants {
         let Stamp { history, version, .. } =
             store.get(member).map(|it| it.stamp).unwrap_or_default();
         let size = want.size.try_into().unwrap_or(u32::MAX);
         // A link shows that a long answer arrives, but not that many short ones wait in line.
         if history != want.stamp.history && !(has_link && want.is_long()) {
-            bytes = bytes.saturating_add(size);
+            queued_bytes = queued_bytes.saturating_add(size);
         }
-        want.due = cx.now() + TIMEOUT * (1 << want.tries) + TIME_PER_BYTE * bytes;
-        if is_long_wait(want) && !has_link {
+        want.due = cx.now() + TIMEOUT * (1 << want.tries) + TIME_PER_BYTE * queued_bytes;
+        if is_long_retry(want) && !has_link {
             want.due += MAX_SLOW_TIME.min(SLOW_TIME_PER_BYTE * size);
         }
         want.tries += 1;
@@ -294,7 +298,7 @@ fn fetch(
     }
     let frame = Frame::Fetch { need, requests }.encode();
     // A large answer has a long timeout, so its fetch must not be lost.
-    if is_late || bytes as usize > DATAGRAM_BYTES {
+    if is_late || queued_bytes as usize > DATAGRAM_BYTES {
         send_reliably(cx, source, &frame);
     } else {
         send(cx, source, &frame);

@@ -306,7 +306,9 @@ impl<'a> Item<'a> {
                     length => Some(from.take(length - 1)?),
                 };
                 let is_sorted = changes.last().is_none_or(|(last, _)| *last < key);
-                snapshot::check((key, value)).ok().filter(|()| is_sorted)?;
+                if !is_sorted || snapshot::check((key, value)).is_err() {
+                    return None;
+                }
                 changes.push((key, value));
             }
             item.body = Some(Body { base, changes, signature: from.bytes()? });

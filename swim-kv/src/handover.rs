@@ -156,7 +156,8 @@ impl Handover {
     /// Starts anew if this node has written since. Returns its data, if it has any.
     fn follow_version<'a>(&mut self, cx: &Context<'_>, store: &'a Store) -> Option<&'a Replica> {
         let own = store.get(cx.name().as_str())?;
-        if std::mem::replace(&mut self.stamp, own.stamp) != own.stamp {
+        if self.stamp != own.stamp {
+            self.stamp = own.stamp;
             self.holders.clear();
             if let Some(asking) = &mut self.asking {
                 asking.first_copy = None;
@@ -173,7 +174,7 @@ impl Handover {
         let Some(own) = self.follow_version(cx, store) else { return };
         let (now, is_done) = (cx.now(), self.is_done(cx, store));
         let Self { holders, leaving, race, asking: Some(asking), .. } = self else { return };
-        let is_open = |member: &MemberId| !holders.contains(member) && !leaving.contains(member);
+        let may_ask = |member: &MemberId| !holders.contains(member) && !leaving.contains(member);
         let copies = holders.difference(leaving).count();
         asking.first_copy = (copies > 0).then(|| asking.first_copy.unwrap_or(now));
         if is_done {
@@ -184,10 +185,10 @@ impl Handover {
             return;
         }
         asking.next_round = Some(now + if race.has_winner { SLOW_ROUND } else { ROUND });
-        asking.asked.retain(|member, _| is_open(member));
+        asking.asked.retain(|member, _| may_ask(member));
         // The children in the tree come first, because they fetch a large version anyway.
-        let children = tree.neighbours().into_iter();
-        asking.start_round(COPIES - copies, children.chain(cx.peers()).filter(|it| is_open(it)));
+        let candidates = tree.neighbours().into_iter().chain(cx.peers());
+        asking.start_round(COPIES - copies, candidates.filter(|it| may_ask(it)));
         let reliably = asking.reliable_receiver();
         for member in asking.asked.keys() {
             ask(cx, member, own, Some(member) == reliably);
@@ -223,8 +224,8 @@ impl Asking {
         if !self.rounds.is_multiple_of(ROUNDS_PER_RELIABLE) {
             return None;
         }
-        let has_contact = self.has_contact();
-        let members = self.asked.iter().filter(|(_, it)| **it == has_contact);
+        let are_all_silent = !self.has_contact();
+        let members = self.asked.iter().filter(|(_, has_contact)| **has_contact || are_all_silent);
         members.cycle().nth(self.rounds / ROUNDS_PER_RELIABLE).map(|(member, _)| member)
     }
 }

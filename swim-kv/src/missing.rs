@@ -122,7 +122,8 @@ impl Missing {
             store.set_freshness(member, Freshness::Stale);
             if has_departed(cx, member) {
                 self.overdue.insert(Arc::clone(member));
-            } else if !std::mem::replace(&mut is_logged, true) {
+            } else if !is_logged {
+                is_logged = true;
                 let member = member.escape_debug();
                 let why = "the keys of this member do not arrive: is TCP to this host blocked?";
                 tracing::warn!(target: "swim_kv::fetch", %member, "{why}");

@@ -187,19 +187,19 @@ impl Owner {
     }
 
     /// Passes the own version to the tree, if that is due.
-    pub(crate) fn run(&mut self, cx: &Context<'_>, store: &mut Store, tree: &mut Broadcast) {
+    pub(crate) fn run(&mut self, cx: &Context<'_>, store: &mut Store, broadcast: &mut Broadcast) {
         let (name, now) = (cx.name().as_str(), cx.now());
-        let is_published = self.next_publication.take_if(|due| *due <= now).is_some();
-        let is_announced = self.next_announcement.take_if(|due| *due <= now).is_some();
-        if !is_published && !is_announced {
+        let is_publication_due = self.next_publication.take_if(|due| *due <= now).is_some();
+        let is_announcement_due = self.next_announcement.take_if(|due| *due <= now).is_some();
+        if !is_publication_due && !is_announcement_due {
             return;
         }
         self.sign(cx, store);
         let Some(own) = store.get(name) else { return };
         let mut duty = Duty { stamp: own.stamp, base: None, reach: Reach::All };
-        if is_published {
-            let is_same = self.published.history == own.stamp.history;
-            let base = if is_same { self.published.version } else { 0 };
+        if is_publication_due {
+            let is_same_history = self.published.history == own.stamp.history;
+            let base = if is_same_history { self.published.version } else { 0 };
             let changed = own.item_since(name, base).max_len() as u32;
             let signed = if own.signature.is_empty() { 0 } else { own.snapshot.size() as u32 };
             let pause = PAUSE + PAUSE_PER_BYTE * changed + PAUSE_PER_SIGNED_BYTE * signed;
@@ -209,7 +209,7 @@ impl Owner {
                 duty.base = Some(base);
             }
         }
-        tree.add(name, duty, now);
+        broadcast.add(name, duty, now);
     }
 }
 

@@ -49,14 +49,14 @@ impl OwnerCheck {
         let first = owners.partition_point(|it| it.name() < cx.name().as_str());
         owners.rotate_left(first);
         let has_answered = |name: &MemberId| self.asked.get(name) == Some(&None);
-        let owners = owners.into_iter().enumerate();
-        let owners = owners.filter(|(place, it)| *place < MAX_OWNERS || is_new(it));
-        let owners = owners.map(|(_, it)| MemberId::from(it.name()));
-        let owners = Vec::from_iter(owners.filter(|it| !has_answered(it)).take(MAX_OWNERS));
-        self.asked.retain(|member, due| due.is_none() || owners.contains(member));
+        let ranked = owners.into_iter().enumerate();
+        let selected = ranked.filter(|(place, it)| *place < MAX_OWNERS || is_new(it));
+        let names = selected.map(|(_, it)| MemberId::from(it.name()));
+        let unanswered = Vec::from_iter(names.filter(|it| !has_answered(it)).take(MAX_OWNERS));
+        self.asked.retain(|member, due| due.is_none() || unanswered.contains(member));
 
         let question = Frame::Buckets(Scope::All, Vec::new()).encode();
-        for owner in owners {
+        for owner in unanswered {
             match self.asked.get(&owner) {
                 None => send(cx, &owner, &question),
                 Some(Some(due)) if *due <= cx.now() => {

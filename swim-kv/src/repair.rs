@@ -136,8 +136,9 @@ impl Repair {
         room: usize,
     ) -> Option<Vec<u8>> {
         let is_due = self.is_fill_due && (self.may_fill_far || !tree.is_in_other_zone(to));
-        let frame = is_due.then(|| Frame::Check(check).encode());
-        frame.filter(|frame| frame.len() <= room).inspect(|_| self.is_fill_due = false)
+        let frame = is_due.then(|| Frame::Check(check).encode()).filter(|it| it.len() <= room)?;
+        self.is_fill_due = false;
+        Some(frame)
     }
 
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
@@ -221,14 +222,12 @@ impl Repair {
         }
         let mut rest = store.copies.members_after(after);
         let members: Vec<&str> = rest.by_ref().take(most).collect();
-        let page = Page { after, last: rest.next().and(members.last().copied()) };
+        let is_last_page = rest.next().is_none();
+        let page = Page { after, last: if is_last_page { None } else { members.last().copied() } };
         let items = members.iter().filter_map(|it| Some(store.get(it)?.head(it))).collect();
         let wanted: &[u8] = if after.is_empty() { &[1] } else { &[] };
-        send(
-            cx,
-            to,
-            &Frame::Heads(Heads { is_all: true, page, is_synced, wanted, items }).encode(),
-        );
+        let heads = Heads { is_all: true, page, is_synced, wanted, items };
+        send(cx, to, &Frame::Heads(heads).encode());
     }
 
     /// Answers with the heads in the buckets that differ. There must be a bucket.
@@ -295,8 +294,9 @@ impl Repair {
         let marked = store.table().marked(marks, self.first_bucket);
         let rows: Vec<&Row> = marked.filter(|row| is_needed(row)).take(MAX_HEADS).collect();
         if let Some(last) = rows.get(MAX_HEADS - 1) {
-            let cut = bucket(&last.member, MAX_BUCKETS);
-            self.first_bucket = (cut + usize::from(cut == self.first_bucket)) % MAX_BUCKETS;
+            let cut_bucket = bucket(&last.member, MAX_BUCKETS);
+            let next = if cut_bucket == self.first_bucket { cut_bucket + 1 } else { cut_bucket };
+            self.first_bucket = next % MAX_BUCKETS;
         }
         rows.iter().map(|row| row.replica.head(&row.member)).collect()
     }

@@ -71,7 +71,8 @@ impl Replica {
         let size = self.snapshot.size();
         while self.log_size() > MIN_LOG.min(size) + size / 4 {
             let mut versions: Vec<u64> = self.log.iter().map(|(_, version)| *version).collect();
-            self.log_start = *versions.select_nth_unstable(self.log.len() / 2).1;
+            let (_, median, _) = versions.select_nth_unstable(self.log.len() / 2);
+            self.log_start = *median;
             self.log.retain(|(_, version)| *version > self.log_start);
         }
         self.log.shrink_to_fit();
@@ -98,7 +99,9 @@ impl Replica {
         let changes = keys.map(|(key, _)| (&**key, self.snapshot.get(key))).collect();
         // The receiver knows the history. With signatures, another member may have copied its
         // number.
-        item.header.take_if(|_| signature.is_empty());
+        if signature.is_empty() {
+            item.header = None;
+        }
         Item { body: Some(Body { base, changes, signature }), ..item }
     }
 }

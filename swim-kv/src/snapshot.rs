@@ -27,18 +27,19 @@ impl Entry {
         Self([&[key.len() as u8], key.as_bytes(), value].concat().into())
     }
 
-    fn parts(&self) -> (&[u8], &[u8]) {
-        self.0[1..].split_at(self.0[0].into())
+    fn key_bytes(&self) -> &[u8] {
+        let key_len = usize::from(self.0[0]);
+        &self.0[1..=key_len]
     }
 
     /// Returns the key.
     pub fn key(&self) -> &str {
-        str::from_utf8(self.parts().0).expect("it was made from text")
+        str::from_utf8(self.key_bytes()).expect("it was made from text")
     }
 
     /// Returns the value.
     pub fn value(&self) -> &[u8] {
-        self.parts().1
+        &self.0[1 + self.key_bytes().len()..]
     }
 
     /// Returns true if both are clones of one entry. It reads neither.
@@ -71,8 +72,8 @@ pub struct Snapshot {
 impl Snapshot {
     /// Returns the value of a key.
     pub fn get(&self, key: &str) -> Option<&[u8]> {
-        let found = self.entries.binary_search_by(|entry| entry.parts().0.cmp(key.as_bytes()));
-        Some(self.entries[found.ok()?].parts().1)
+        let found = self.entries.binary_search_by(|entry| entry.key_bytes().cmp(key.as_bytes()));
+        Some(self.entries[found.ok()?].value())
     }
 
     /// Returns the keys that begin with `prefix` and their values, sorted by key.
@@ -80,7 +81,7 @@ impl Snapshot {
         &'a self,
         prefix: &str,
     ) -> impl Iterator<Item = (&'a str, &'a [u8])> + use<'a> {
-        self.range(prefix).iter().map(|entry| (entry.key(), entry.parts().1))
+        self.range(prefix).iter().map(|entry| (entry.key(), entry.value()))
     }
 
     /// Returns all keys and values, sorted by key.
@@ -127,8 +128,9 @@ impl Snapshot {
 
     fn positions(&self, prefix: &str) -> Range<usize> {
         let prefix = prefix.as_bytes();
-        let start = self.entries.partition_point(|it| it.parts().0 < prefix);
-        start..start + self.entries[start..].partition_point(|it| it.parts().0.starts_with(prefix))
+        let start = self.entries.partition_point(|it| it.key_bytes() < prefix);
+        let count = self.entries[start..].partition_point(|it| it.key_bytes().starts_with(prefix));
+        start..start + count
     }
 
     /// Returns the same keys with this result of [`is_stale`](Self::is_stale), for a test.
@@ -150,10 +152,10 @@ impl Snapshot {
         let mut rest = &self.entries[..];
         for (key, value) in changes {
             let (before, after) =
-                rest.split_at(rest.partition_point(|it| it.parts().0 < key.as_bytes()));
+                rest.split_at(rest.partition_point(|it| it.key_bytes() < key.as_bytes()));
             entries.extend_from_slice(before);
-            let is_replaced = after.first().is_some_and(|it| it.parts().0 == key.as_bytes());
-            rest = &after[usize::from(is_replaced)..];
+            let is_replaced = after.first().is_some_and(|it| it.key_bytes() == key.as_bytes());
+            rest = if is_replaced { &after[1..] } else { after };
             entries.extend(value.map(|value| Entry::new(key, value)));
         }
         entries.extend_from_slice(rest);
@@ -175,7 +177,7 @@ impl Snapshot {
         prefix: &str,
     ) -> impl Iterator<Item = (Option<&'a Entry>, Option<&'a Entry>)> + use<'a> {
         let (old, new) = (older.range(prefix).iter(), self.range(prefix).iter());
-        pairs(old, new, |old, new| old.parts().0.cmp(new.parts().0))
+        pairs(old, new, |old, new| old.key_bytes().cmp(new.key_bytes()))
             .filter(|pair| !matches!(pair, (Some(old), Some(new)) if old.has_memory_of(new)))
     }
 
@@ -238,7 +240,7 @@ impl Change {
 
     /// Returns the new value, or `None` if the key is gone.
     pub fn value(&self) -> Option<&[u8]> {
-        (!self.is_removed).then(|| self.entry.parts().1)
+        (!self.is_removed).then(|| self.entry.value())
     }
 }
 

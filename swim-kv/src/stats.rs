@@ -40,12 +40,12 @@ pub struct Stats {
 
 impl Stats {
     pub(crate) fn count(&mut self, error: WriteError) {
-        *match error {
-            WriteError::Key { .. } => &mut self.refused_key,
-            WriteError::Value { .. } => &mut self.refused_value,
-            WriteError::MemberLimit { .. } => &mut self.refused_member_limit,
-            WriteError::TotalLimit { .. } => &mut self.refused_total_limit,
-            WriteError::Leaving => return,
-        } += 1;
+        match error {
+            WriteError::Key { .. } => self.refused_key += 1,
+            WriteError::Value { .. } => self.refused_value += 1,
+            WriteError::MemberLimit { .. } => self.refused_member_limit += 1,
+            WriteError::TotalLimit { .. } => self.refused_total_limit += 1,
+            WriteError::Leaving => {}
+        }
     }
 }

@@ -129,35 +129,43 @@ impl Store {
         }
         let rank = Rank { has_departed: has_departed(cx, member), size };
         let others = self.stats.bytes - self.size_of(member);
-        let (mut total, mut dropped) = (others.saturating_add(needed), Vec::new());
+        let total = others.saturating_add(needed);
         let error = if size > self.limits.member {
             WriteError::MemberLimit { size, limit: self.limits.member }
+        } else if let Some(dropped) = self.copies_to_drop(total, rank, [member, own]) {
+            return Ok(dropped);
         } else {
-            let error = WriteError::TotalLimit { size: total, limit: self.limits.total };
-            let rank_of = |row| ranked(&self.departed, row);
-            let by_rank =
-                self.by_rank.get_or_insert_with(|| self.replicas.iter().map(rank_of).collect());
-            let lesser = by_rank.iter().rev().take_while(|(other, _)| *other > rank);
-            for (other, name) in lesser.filter(|(_, name)| ![member, own].contains(&&**name)) {
-                if total <= self.limits.total {
-                    break;
-                }
-                total -= other.size;
-                dropped.push(Arc::clone(name));
-            }
-            if total <= self.limits.total {
-                return Ok(dropped);
-            }
-            error
+            WriteError::TotalLimit { size: total, limit: self.limits.total }
         };
-        if rank.has_departed {
-            return Err(error);
-        }
-        self.stats.count(error);
-        if member != own {
-            self.note_over_limit(member, size, &error);
+        if !rank.has_departed {
+            self.stats.count(error);
+            if member != own {
+                self.note_over_limit(member, size, &error);
+            }
         }
         Err(error)
+    }
+
+    /// Returns copies with less claim than `rank`, if `total` is within the limit without them.
+    fn copies_to_drop(
+        &mut self,
+        mut total: usize,
+        rank: Rank,
+        kept: [&str; 2],
+    ) -> Option<Vec<Arc<str>>> {
+        let rank_of = |row| ranked(&self.departed, row);
+        let by_rank =
+            self.by_rank.get_or_insert_with(|| self.replicas.iter().map(rank_of).collect());
+        let lesser = by_rank.iter().rev().take_while(|(other, _)| *other > rank);
+        let mut dropped = Vec::new();
+        for (other, name) in lesser.filter(|(_, name)| !kept.contains(&name.as_ref())) {
+            if total <= self.limits.total {
+                break;
+            }
+            total -= other.size;
+            dropped.push(Arc::clone(name));
+        }
+        (total <= self.limits.total).then_some(dropped)
     }
 
     /// Returns the bytes of smaller maps that this node lacks, if its own map grows to `size`. Other
@@ -287,11 +295,9 @@ impl Store {
         let is_current = cx.record(member).is_some_and(|owner| {
             incarnation.is_none_or(|before| !has_restarted(before, owner.incarnation))
         });
-        if !is_current {
-            self.remove(member);
-        }
         let has_departed = has_departed(cx, member);
         if !is_current {
+            self.remove(member);
             self.end_over_limit(member);
         } else if has_departed {
             // Its copy stays stale.
@@ -299,8 +305,10 @@ impl Store {
         }
         if has_departed != self.departed.contains(member) && self.get(member).is_some() {
             self.set_ranked(member, false);
-            if !self.departed.remove(member) {
+            if has_departed {
                 self.departed.insert(member.into());
+            } else {
+                self.departed.remove(member);
             }
             self.set_ranked(member, true);
         }

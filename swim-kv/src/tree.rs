@@ -155,9 +155,12 @@ impl Tree {
     fn branches(&self, depth: u8, choice: u32) -> impl Iterator<Item = (u8, Zone)> {
         (depth..ONE_ZONE).filter_map(move |shared| {
             let bit = 1 << (ONE_ZONE - 1 - shared);
-            let first = (self.own_zone ^ bit) & !(bit - 1);
-            let from = |zone| self.first_by_zone(zone, 0).filter(|it| it.0 <= first | (bit - 1));
-            let (zone, _) = from(first | choice & (bit - 1)).or_else(|| from(first))?;
+            let lower_bits = bit - 1;
+            let first = (self.own_zone ^ bit) & !lower_bits;
+            let last = first | lower_bits;
+            let next_zone = |from| self.first_by_zone(from, 0).filter(|(zone, _)| *zone <= last);
+            let chosen = first | (choice & lower_bits);
+            let (zone, _) = next_zone(chosen).or_else(|| next_zone(first))?;
             Some((shared + 1, zone))
         })
     }
@@ -167,7 +170,8 @@ impl Tree {
     fn entry(&self, depth: u8, zone: Zone) -> Option<(&MemberId, Reach)> {
         let next = |from| self.next_point(from, Some(zone));
         let mut point = next(self.own_point)?;
-        if Some(point) == next(0) {
+        let delegate = next(0)?;
+        if point == delegate {
             point = next(point.wrapping_add(1))?;
         }
         Some((self.member_at(point, Some(zone))?, Reach::Zones { depth, end: around(point) }))
@@ -176,18 +180,18 @@ impl Tree {
     /// Splits the range after this node, on the ring of one zone or on that of all members.
     fn split(&self, zone: Option<Zone>, mut length: u64) -> Vec<(&MemberId, Reach)> {
         let own = self.own_point;
-        let first_from = |least: u32| {
-            let distance = self.next_point(own.wrapping_add(least), zone)?.wrapping_sub(own);
-            (distance >= least).then_some(distance)
+        let next_distance = |minimum: u32| {
+            let distance = self.next_point(own.wrapping_add(minimum), zone)?.wrapping_sub(own);
+            (distance >= minimum).then_some(distance)
         };
-        let Some(nearest) = first_from(1) else { return Vec::new() };
+        let Some(nearest) = next_distance(1) else { return Vec::new() };
         let mut children = Vec::new();
-        for least in (0..32).rev().map(|bit| 1 << bit) {
+        for minimum in (0..32).rev().map(|bit| 1 << bit) {
             if length <= nearest.into() {
                 break;
             }
-            if u64::from(least) < length
-                && let Some(distance) = first_from(least)
+            if u64::from(minimum) < length
+                && let Some(distance) = next_distance(minimum)
                 && u64::from(distance) < length
                 && let Some(member) = self.member_at(own.wrapping_add(distance), zone)
             {

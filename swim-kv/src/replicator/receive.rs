@@ -141,13 +141,13 @@ impl Replicator {
             return self.owner.handle_own_stamp(cx, &mut self.store, stamp);
         }
         let age = self.store.age(cx, member, stamp);
-        let is_done = match (age, &item.body) {
-            (Age::Old, _) => true,
-            (Age::Early, _) => false,
-            (Age::New, Some(body)) => self.apply(cx, from, member, stamp, body),
-            (Age::New, None) => self.store.find_room(cx, member, size).is_err(),
+        let needs_fetch = match (age, &item.body) {
+            (Age::Old, _) => false,
+            (Age::Early, _) => true,
+            (Age::New, Some(body)) => !self.apply(cx, from, member, stamp, body),
+            (Age::New, None) => self.store.find_room(cx, member, size).is_ok(),
         };
-        if is_done {
+        if !needs_fetch {
             return self.first_fetch.settle(member, stamp);
         }
         if item.range_end.is_some() {
@@ -189,28 +189,25 @@ impl Replicator {
         stamp: Stamp,
         body: &Body<'_>,
     ) -> bool {
-        let replica = self.store.get(member).filter(|it| it.can_apply(stamp, body.base));
-        let (before, changes) = match replica {
+        let (before, changes) = match self.store.get(member) {
             _ if body.base == 0 => (&Snapshot::default(), None),
-            Some(replica) => (&replica.snapshot, Some(&body.changes[..])),
-            None => return false,
+            Some(it) if it.can_apply(stamp, body.base) => (&it.snapshot, Some(&body.changes[..])),
+            _ => return false,
         };
         let snapshot = before.apply(&body.changes, stamp.version);
         if cx.needs_signatures(from) {
-            match self.checks.verify(cx, from, member, stamp, &snapshot, body.signature) {
-                Some(true) => {}
-                Some(false) => {
-                    self.store.stats.frames_refused += 1;
-                    // The certificate in it may have expired. The owner signs anew.
-                    self.fetcher.retry(member, from.as_str() == member, cx.now());
-                    let is_live = cx.record(member).is_some_and(|it| it.state.is_live());
-                    if from.as_str() == member || !is_live {
-                        // No better signature will come, and one member must not block the others.
-                        self.first_fetch.settle(member, stamp);
-                    }
-                    return false;
+            let verified = self.checks.verify(cx, from, member, stamp, &snapshot, body.signature);
+            let Some(is_valid) = verified else { return false };
+            if !is_valid {
+                self.store.stats.frames_refused += 1;
+                // The certificate in it may have expired. The owner signs anew.
+                self.fetcher.retry(member, from.as_str() == member, cx.now());
+                let is_live = cx.record(member).is_some_and(|it| it.state.is_live());
+                if from.as_str() == member || !is_live {
+                    // No better signature will come, and one member must not block the others.
+                    self.first_fetch.settle(member, stamp);
                 }
-                None => return false,
+                return false;
             }
         }
         let Ok(dropped) = self.store.find_room(cx, member, snapshot.size()) else {
