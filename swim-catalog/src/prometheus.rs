@@ -29,9 +29,8 @@ impl Target {
         metadata: &BTreeMap<String, String>,
     ) -> Self {
         let valid = |key: &str| key.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
-        let metadata = metadata
-            .iter()
-            .map(|(key, value)| (format!("metadata_{}", valid(key)), value.as_str()));
+        let label_of = |key: &str| format!("metadata_{}", valid(key));
+        let metadata = metadata.iter().map(|(key, value)| (label_of(key), value.as_str()));
         let all = labels.iter().map(|(name, value)| ((*name).to_owned(), *value)).chain(metadata);
         let labels = all.map(|(name, value)| (format!("__meta_swim_{name}"), value.to_owned()));
         Self { targets: [address.to_string()], labels: labels.collect() }

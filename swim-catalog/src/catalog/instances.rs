@@ -36,11 +36,8 @@ impl Catalog {
     /// Returns the healthy instances of a service that clients of DNS get, by the [`Policy`].
     pub fn choose(&self, service: &str) -> Vec<Arc<Instance>> {
         let candidates = self.index().candidates(&service.to_ascii_lowercase());
-        let chosen = candidates.choose(&Selection {
-            needs_ip: true,
-            needs_port: true,
-            ..Selection::HEALTHY
-        });
+        let selection = Selection { needs_ip: true, needs_port: true, ..Selection::HEALTHY };
+        let chosen = candidates.choose(&selection);
         chosen.into_iter().filter_map(Listing::instance).map(Arc::new).collect()
     }
 

@@ -131,10 +131,8 @@ pub(super) async fn checks(State(api): State<Api>, Granted(right): Granted, uri:
 }
 
 fn host_maintenance(api: &Api) -> Option<Value> {
-    Some(
-        bodies::host_maintenance(api.catalog.node().name(), &api.catalog.host_maintenance()?)
-            .json(),
-    )
+    let reason = api.catalog.host_maintenance()?;
+    Some(bodies::host_maintenance(api.catalog.node().name(), &reason).json())
 }
 
 fn checks_of(member: &str, own: &OwnService) -> Vec<Value> {
@@ -158,9 +156,8 @@ fn checks_of(member: &str, own: &OwnService) -> Vec<Value> {
         };
         row.json()
     });
-    checks
-        .chain(own.maintenance.as_deref().map(|reason| service.maintenance(reason).json()))
-        .collect()
+    let maintenance = own.maintenance.as_deref().map(|reason| service.maintenance(reason).json());
+    checks.chain(maintenance).collect()
 }
 
 pub(super) async fn health_by_id(

@@ -56,11 +56,10 @@ async fn answer_node(
     let parameters = api.parameters(uri, &["filter"])?;
     let body = |all: Listings, view: View| {
         let Some(member) = view.find_member(name) else { return Ok(bodies::text(if_unknown)) };
-        let (node, name) =
-            (json!(view.node(member.name(), member.address().ip())), member.name().to_owned());
-        let rows = all
-            .filter(move |it| it.member() == name)
-            .map(move |it| json!(view.service(&it.info())));
+        let node = json!(view.node(member.name(), member.address().ip()));
+        let name = member.name().to_owned();
+        let instances = all.filter(move |it| it.member() == name);
+        let rows = instances.map(move |it| json!(view.service(&it.info())));
         let services = collect(Box::new(parameters.filter.apply(rows)?));
         Ok(JsonText::object([("Node", bodies::text(node)), ("Services", services)].into_iter()))
     };

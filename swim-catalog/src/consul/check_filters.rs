@@ -62,12 +62,12 @@ impl<'a> ShownChecks<'a> {
     /// One part with the result `decisive` decides. Otherwise all parts must be constant.
     fn constant_of_parts(self, parts: &'a [Expression], decisive: bool) -> Option<Constant<'a>> {
         let constants: Vec<_> = parts.iter().filter_map(|it| self.constant(it)).collect();
-        let first = match constants.iter().position(|it| it.result == decisive) {
-            Some(position) => position,
-            None if constants.len() == parts.len() => 0,
-            None => return None,
-        };
-        constants.into_iter().nth(first)
+        let are_all_constant = constants.len() == parts.len();
+        match constants.iter().position(|it| it.result == decisive) {
+            Some(at) => constants.into_iter().nth(at),
+            None if are_all_constant => constants.into_iter().next(),
+            None => None,
+        }
     }
 
     /// Returns the field of a check that a selector names.
@@ -100,6 +100,7 @@ impl<'a> ShownChecks<'a> {
             },
             ("Name", Test::Contains(part)) => match self.service {
                 Some(service) => service.to_ascii_lowercase().contains(&part.to_ascii_lowercase()),
+                // Some characters are allowed only after the first one.
                 None => is_name(part) || is_name(&format!("a{part}")),
             },
             ("Type", _) => test.holds_for(&Value::from("")),

@@ -109,9 +109,12 @@ pub(super) async fn deregister_check(
     // Several services may have a check with this ID.
     let has_check = |own: &OwnService| own.checks.iter().any(|check| check.id == id);
     let owners = Vec::from_iter(api.catalog.each_own_service(None, Right::Full).filter(has_check));
-    if let (Some(service), []) = (id.strip_prefix("service:"), &owners[..]) {
+    if owners.is_empty()
+        && let Some(service) = id.strip_prefix("service:")
+    {
+        // The default ID of a check is `service:ID`, or `service:ID:NUMBER`.
         let numbered = service.rsplit_once(':').filter(|(_, number)| number.parse::<u8>().is_ok());
-        let is_meant = |id: &str| id == service || numbered.is_some_and(|it| id == it.0);
+        let is_meant = |it: &str| it == service || numbered.is_some_and(|(start, _)| it == start);
         warn_of_other_owner(&api, "check", &id, is_meant);
     } else if owners.is_empty() {
         // Other members do not know the IDs of checks.
@@ -259,8 +262,8 @@ fn lost(words: String) -> Refusal {
 /// Waits until the index shows the present state of a service, or that it is gone. So a client
 /// reads its own writes, as it does with Consul.
 async fn wait_until_listed(api: &Api, service: &Service) {
-    let (id, name, member) =
-        (service.id(), service.name.to_ascii_lowercase(), api.catalog.node().name());
+    let (id, name) = (service.id(), service.name.to_ascii_lowercase());
+    let member = api.catalog.node().name();
     let is_listed = |index: &Index| {
         let all = index.instances(&name);
         let listed = all.iter().find(|it| it.member() == member && it.id() == id);

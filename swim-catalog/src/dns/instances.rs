@@ -172,7 +172,11 @@ fn lowest<T>(items: impl Iterator<Item = (u64, T)>, most: usize) -> Vec<T> {
         }
         if kept.len() > 2 * most {
             keep_lowest(&mut kept);
-            highest = kept.last().filter(|_| kept.len() == most).map_or(highest, |last| last.0);
+            if kept.len() == most
+                && let Some((last_rank, _)) = kept.last()
+            {
+                highest = *last_rank;
+            }
         }
     });
     keep_lowest(&mut kept);

@@ -120,9 +120,8 @@ impl Resolver<'_> {
             let (mut found, mut seen) = (self.choose(&candidates, &selection), HashSet::new());
             // The instances with one host name share one list.
             found.retain(|it| seen.insert(it.addresses().as_ptr()));
-            addresses.extend(
-                found.iter().flat_map(Resolved::addresses).filter(|ip| Family::of(**ip) == family),
-            );
+            let all = found.iter().flat_map(Resolved::addresses);
+            addresses.extend(all.filter(|ip| Family::of(**ip) == family));
         }
         self.chain.pop();
         addresses.sort_unstable();

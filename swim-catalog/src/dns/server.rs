@@ -113,8 +113,8 @@ async fn serve_datagrams(socket: Socket, mut responder: Responder) {
         let origin = Origin::new(Carrier::Datagram, from.ip(), to);
         let answer = answer_datagram(&mut responder, &mut limit, &question[..len], origin);
         if may_wait && !responder.awaited.is_empty() {
-            let (awaited, bytes) =
-                (std::mem::take(&mut responder.awaited), question[..len].to_vec());
+            let awaited = std::mem::take(&mut responder.awaited);
+            let bytes = question[..len].to_vec();
             waiting.spawn(async move {
                 awaited.ended().await;
                 (bytes, from, to)

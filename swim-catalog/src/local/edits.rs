@@ -53,9 +53,9 @@ impl Edits {
     /// or none. The edits of one ID keep their order, in separate groups.
     pub(super) fn take_group(&mut self, stored: &Stored) -> Vec<Edit> {
         let file = |edit: &Edit| stored.deciding_file(&edit.id, edit.entry.as_deref());
-        let (first, mut ids) = (self.0.first().and_then(file), BTreeSet::new());
-        let group =
-            self.0.extract_if(.., |edit| ids.insert(edit.id.clone()) && file(edit) == first);
-        group.take(MAX_GROUP).collect()
+        let first_file = self.0.first().and_then(file);
+        let mut seen_ids = BTreeSet::new();
+        let fits = |edit: &mut Edit| seen_ids.insert(edit.id.clone()) && file(edit) == first_file;
+        self.0.extract_if(.., fits).take(MAX_GROUP).collect()
     }
 }

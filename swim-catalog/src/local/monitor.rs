@@ -8,7 +8,7 @@ use swim_transport::internal::boxed;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::local::checks::{Capacity, CheckLabels, LastRun, Plan, Runner, Verdict};
+use crate::local::checks::{Capacity, LastRun, Plan, Runner, Verdict};
 use crate::local::storage::Report;
 use crate::status::Status;
 
@@ -43,14 +43,8 @@ struct Health {
 impl Health {
     fn new(verdict: Verdict, time_left: Duration, is_borrowed: bool) -> Self {
         let (now, last_run) = (Instant::now(), LastRun::default());
-        Self {
-            verdict,
-            deadline: now + time_left,
-            is_borrowed,
-            last_run,
-            critical_since: now,
-            report: None,
-        }
+        let deadline = now + time_left;
+        Self { verdict, deadline, is_borrowed, last_run, critical_since: now, report: None }
     }
 
     /// Makes the report agree with the verdict and the deadline.
@@ -95,15 +89,12 @@ impl Monitor {
     }
 
     fn with_health(plan: Plan, health: Health) -> Arc<Self> {
-        Arc::new(Self {
-            plan: Arc::new(plan),
-            health: Mutex::new(health),
-            running: OnceLock::new(),
-        })
+        let (plan, health) = (Arc::new(plan), Mutex::new(health));
+        Arc::new(Self { plan, health, running: OnceLock::new() })
     }
 
-    /// Returns the monitors of an edited service. They keep the status of the former ones.
-    pub(crate) fn inherit(plans: Vec<Plan>, former: &[Arc<Self>]) -> Vec<Arc<Self>> {
+    /// Returns the former monitor that each plan succeeds, if one is left for it.
+    fn find_origins<'a>(plans: &[Plan], former: &'a [Arc<Self>]) -> Vec<Option<&'a Arc<Self>>> {
         // From the most similar former check to any.
         let relations: [fn(&Plan, &Plan) -> bool; 5] = [
             Plan::eq,
@@ -121,20 +112,23 @@ impl Monitor {
                 *origin = found.map(|position| unused.remove(position));
             }
         }
-        let passes = former.iter().all(|monitor| monitor.status().is_healthy());
-        let is_another =
-            |old: &CheckLabels, new: &CheckLabels| old.id.is_some() && old.id != new.id;
+        origins
+    }
+
+    /// Returns the monitors of an edited service. They keep the status of the former ones.
+    pub(crate) fn inherit(plans: Vec<Plan>, former: &[Arc<Self>]) -> Vec<Arc<Self>> {
+        let origins = Self::find_origins(&plans, former);
+        let was_healthy = former.iter().all(|monitor| monitor.status().is_healthy());
+        let starts_anew = |old: &Plan, new: &Plan| {
+            let has_other_id = old.labels.id.is_some() && old.labels.id != new.labels.id;
+            has_other_id && new.timing.initial_status.is_some()
+        };
         let monitor = |(plan, origin): (Plan, Option<&Arc<Self>>)| match origin {
             Some(old) if *old.plan == plan => Arc::clone(old),
-            Some(old)
-                if plan.timing.initial_status.is_some()
-                    && is_another(&old.plan.labels, &plan.labels) =>
-            {
-                Self::new(plan, None)
-            }
+            Some(old) if starts_anew(&old.plan, &plan) => Self::new(plan, None),
             Some(old) if old.plan.has_same_target(&plan) => old.with_settings_of(plan),
             Some(old) => Self::borrowing(plan, old.status()),
-            None if passes && plan.timing.initial_status.is_none() => {
+            None if was_healthy && plan.timing.initial_status.is_none() => {
                 Self::borrowing(plan, Status::Passing)
             }
             None => Self::new(plan, None),
@@ -172,11 +166,10 @@ impl Monitor {
                 Some(ttl) => tokio::spawn(boxed(expire(monitor, ttl))),
                 None if capacity.is_offline => tokio::spawn(boxed(async {})),
                 None => {
-                    let (plan, last_run) = (Arc::clone(&self.plan), lock(&self.health).last_run);
-                    tokio::spawn(boxed(probe(
-                        monitor,
-                        Runner::new(plan, Arc::clone(capacity), last_run),
-                    )))
+                    let last_run = lock(&self.health).last_run;
+                    let runner =
+                        Runner::new(Arc::clone(&self.plan), Arc::clone(capacity), last_run);
+                    tokio::spawn(boxed(probe(monitor, runner)))
                 }
             };
             (task.abort_handle(), listener)

@@ -47,7 +47,8 @@ impl Publisher {
 
     /// Writes all of the updates, or after an error none.
     pub(crate) async fn write(&mut self, updates: &[Update]) -> Result<(), KvError> {
-        let (kv, (batch, explained)) = (self.node.kv(), self.with_reasons(updates));
+        let kv = self.node.kv();
+        let (batch, explained) = self.with_reasons(updates);
         match kv.update(|it| *it = batch).await {
             Ok(_) => self.explained = explained,
             Err(error) if explained.is_empty() => return Err(error),

@@ -23,21 +23,23 @@ pub(super) fn reports_for(service: &Service, reports: &Reports) -> Vec<(Plan, Op
     // The key of a TTL check without an ID is only its position, which an edit may have changed.
     let mut by_position = stored.iter().filter(|(key, _)| is_position(key));
     let moved_failure = by_position.find_map(|(_, report)| report.to_failure());
-    let choose = |(plan, own): (&Plan, Option<Report>)| match own {
-        Some(own) if plan.labels.id.is_none() && own.ttl.is_some() && own.ttl != plan.ttl() => {
-            failure.clone().or(Some(own))
+    let choose = |(plan, own): (&Plan, Option<Report>)| {
+        let has_id = plan.labels.id.is_some();
+        let starts_healthy = plan.timing.initial_status.is_some_and(Status::is_healthy);
+        match own {
+            Some(own) if has_id => Some(own),
+            Some(own) if own.ttl.is_some() && own.ttl != plan.ttl() => {
+                failure.clone().or(Some(own))
+            }
+            Some(own) if plan.ttl().is_some() => moved_failure.clone().or(Some(own)),
+            Some(own) => Some(own),
+            None if reports.is_incomplete() && starts_healthy => {
+                let output = "the status from before the restart is lost".into();
+                let verdict = Verdict { status: Status::Critical, output, streak: 0 };
+                Some(Report::new(verdict, plan.ttl()))
+            }
+            None => failure.clone(),
         }
-        Some(own) if plan.labels.id.is_none() && plan.ttl().is_some() => {
-            moved_failure.clone().or(Some(own))
-        }
-        Some(own) => Some(own),
-        None if reports.is_incomplete()
-            && plan.timing.initial_status.is_some_and(Status::is_healthy) =>
-        {
-            let output = "the status from before the restart is lost".into();
-            Some(Report::new(Verdict { status: Status::Critical, output, streak: 0 }, plan.ttl()))
-        }
-        None => failure.clone(),
     };
     let chosen = Vec::from_iter(plans.iter().zip(own).map(choose));
     plans.into_iter().zip(chosen).collect()

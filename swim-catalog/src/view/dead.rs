@@ -40,20 +40,20 @@ impl Dead {
         if member.is_none_or(|it| it.state() == MemberState::Left) {
             self.set_before_death(name, Vec::new());
         }
-        match (member.filter(|it| it.state() == MemberState::Dead), self.hosts.contains_key(name)) {
-            (Some(member), false) => {
+        let was_dead = self.hosts.contains_key(name);
+        if let Some(member) = member.filter(|it| it.state() == MemberState::Dead) {
+            if !was_dead {
                 let host = Arc::new(Host::new(name.into(), member));
                 self.hosts.insert(name.to_owned(), (host, Snapshot::default()));
                 self.show_restored(name);
                 self.follow_keys(name, copies);
             }
-            (None, true) => {
-                self.drop_restored(name);
-                self.follow_keys(name, &Copies::default());
-                self.hosts.remove(name);
-            }
-            (None, false) if member.is_some() => self.drop_restored(name),
-            _ => {}
+        } else if was_dead {
+            self.drop_restored(name);
+            self.follow_keys(name, &Copies::default());
+            self.hosts.remove(name);
+        } else if member.is_some() {
+            self.drop_restored(name);
         }
     }
 
@@ -111,9 +111,9 @@ impl Dead {
             replace_in(&mut self.before_death, Some(&old), None);
         }
         if !listings.is_empty() {
-            listings
-                .iter()
-                .for_each(|it| replace_in(&mut self.before_death, None, Some(it.clone())));
+            for new in &listings {
+                replace_in(&mut self.before_death, None, Some(new.clone()));
+            }
             self.before_death_of.insert(member.to_owned(), listings);
         }
     }

@@ -128,10 +128,8 @@ impl Candidates {
         selection: &Selection,
     ) -> impl Iterator<Item = Listing> + Clone + use<> {
         let mut chosen = self.choose(selection).into_iter().peekable();
-        let marks: Vec<bool> = self
-            .iter()
-            .map(|it| chosen.next_if(|next| std::ptr::eq(*next, it)).is_some())
-            .collect();
+        let is_chosen = |it: &Listing| chosen.next_if(|next| std::ptr::eq(*next, it)).is_some();
+        let marks: Vec<bool> = self.iter().map(is_chosen).collect();
         let all = self.listed.clone().chain(self.reserve.clone());
         all.zip(marks).filter_map(|(listing, is_chosen)| is_chosen.then_some(listing))
     }

@@ -134,11 +134,14 @@ impl Watch {
             }
         }
         loop {
-            if let (old, Some(new)) = self.others.next(&self.old, &self.new, Listing::compare)?
-                && !old.is_some_and(|old| old.has_instance_of(new))
-                && (old.is_some() || !self.is_old_in_join || new.status == Status::Critical)
-            {
-                return Some((old, Some(new)));
+            let (old, new) = self.others.next(&self.old, &self.new, Listing::compare)?;
+            let is_shown = match (old, new) {
+                (Some(old), Some(new)) => !old.has_instance_of(new),
+                (None, Some(new)) => !self.is_old_in_join || new.status == Status::Critical,
+                (_, None) => false,
+            };
+            if is_shown {
+                return Some((old, new));
             }
         }
     }

@@ -38,7 +38,7 @@ pub(crate) use capacity::Capacity;
 pub(crate) use failure::Failure;
 pub(crate) use lookups::{Lookups, Name as Lookup};
 pub use parse::Mistake;
-pub(crate) use plan::{CheckLabels, Plan, Timing};
+pub(crate) use plan::{Plan, Timing};
 use probe::Probe;
 pub(crate) use schedule::LastRun;
 use schedule::Schedule;

@@ -137,14 +137,16 @@ impl Request {
     pub(super) fn redirect(mut self, status: StatusCode, location: &str) -> Option<Self> {
         let url = Url::parse(&self.endpoint.uri.to_string()).ok()?.join(location).ok()?;
         let (old, new) = (self.endpoint, Endpoint::parse(url.as_str())?);
+        let is_same_host = old.host.eq_ignore_ascii_case(&new.host);
         let is_same_port = (old.is_https, old.port) == (new.is_https, new.port);
         let is_upgrade = (old.is_https, old.port, new.is_https, new.port) == (false, 80, true, 443);
-        if !old.host.eq_ignore_ascii_case(&new.host) || !is_same_port && !is_upgrade {
+        let is_same_server = is_same_host && (is_same_port || is_upgrade);
+        if !is_same_server {
             self.has_left_server = true;
             self.options.headers.clear();
             self.options.body = None;
         }
-        if !old.host.eq_ignore_ascii_case(&new.host) {
+        if !is_same_host {
             self.tls.server_name = None;
         }
         let method = match status.as_u16() {

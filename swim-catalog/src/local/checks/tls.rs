@@ -202,13 +202,11 @@ impl ServerCertVerifier for Verifier {
         let (_, algorithms) =
             offered.ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
         // In TLS 1.2, a scheme does not name the curve.
-        match algorithms
-            .iter()
-            .any(|it| key.verify_signature(*it, message, signature.signature()).is_ok())
-        {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
+        let signature = signature.signature();
+        if !algorithms.iter().any(|it| key.verify_signature(*it, message, signature).is_ok()) {
+            return Err(CertificateError::BadSignature.into());
         }
+        Ok(HandshakeSignatureValid::assertion())
     }
 
     fn verify_tls13_signature(

@@ -146,9 +146,10 @@ impl Sources {
             if service.is_none() {
                 let Lists { stored, unread, .. } = &*lock(&self.lists);
                 if !stored.services.contains_key(&id) && !stored.maintenance.contains_key(&id) {
-                    return Err(unread
-                        .clone()
-                        .map_or(CatalogError::Unknown(id), CatalogError::Storage));
+                    return Err(match unread {
+                        Some(why) => CatalogError::Storage(why.clone()),
+                        None => CatalogError::Unknown(id),
+                    });
                 }
             }
             let wanted = Wanted { id: id.clone(), service, maintenance: reason.clone() };

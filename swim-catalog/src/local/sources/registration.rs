@@ -114,8 +114,8 @@ impl Sources {
         let services = &lock(&self.lists).stored.services;
         let size = |entry: Option<&Arc<Entry>>| entry.map_or(0, |it| it.size_of_checks);
         let used = services.values().map(|it| it.size_of_checks).sum();
-        let (mut accepted, mut room) =
-            (Vec::new(), (MAX_CHECK_MEBIBYTES << 20).saturating_sub(used));
+        let mut room = (MAX_CHECK_MEBIBYTES << 20).saturating_sub(used);
+        let mut accepted = Vec::new();
         for edit in group {
             let growth = size(edit.entry.as_ref()).saturating_sub(size(services.get(&edit.id)));
             if growth <= room {

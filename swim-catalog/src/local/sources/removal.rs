@@ -23,8 +23,8 @@ impl Sources {
     }
 
     async fn remove_due(&self, ids: Vec<String>) -> Result<(), CatalogError> {
-        let (is_due, mut registered) =
-            (|id: &String| self.registry.is_due_for_removal(id), Vec::new());
+        let is_due = |id: &String| self.registry.is_due_for_removal(id);
+        let mut registered = Vec::new();
         for id in ids.into_iter().filter(is_due) {
             if self.is_configured(&id) {
                 self.remove_configured_if_due(&id).await?;

@@ -6,6 +6,7 @@ use swim_cluster::internal::lock;
 use swim_transport::internal::boxed;
 use tokio::time::timeout;
 
+use super::lists::Lists;
 use super::{Hidden, LOG_TARGET, NO_RESPONSE, RETRY_PAUSE, Sources};
 use crate::local::registry::Wanted;
 use crate::local::storage::Turn;
@@ -26,9 +27,9 @@ impl Sources {
     }
 
     async fn write(&self, turn: &mut Turn) -> Result<(), String> {
-        let stored = {
-            let lists = lock(&self.lists);
-            lists.unread.clone().map_or_else(|| Ok(lists.stored.clone()), Err)?
+        let stored = match &*lock(&self.lists) {
+            Lists { unread: Some(why), .. } => return Err(why.clone()),
+            lists => lists.stored.clone(),
         };
         let written = turn.write(stored).await.map_err(|error| error.to_string());
         let before = std::mem::replace(&mut lock(&self.lists).unwritten, written.clone().err());
@@ -53,7 +54,8 @@ impl Sources {
         let (mut stored, damage) = match turn.read().await {
             Ok(read) => read,
             Err(error) => {
-                if lock(&self.lists).unread.replace(error.to_string()) != Some(error.to_string()) {
+                let last_error = lock(&self.lists).unread.replace(error.to_string());
+                if last_error != Some(error.to_string()) {
                     tracing::error!(
                         target: LOG_TARGET,
                         "the stored services are not restored yet: {error}"
@@ -80,9 +82,9 @@ impl Sources {
         // The configuration gets its room first. `configure` reports if it has none.
         self.admit(self.changes_for(&configuration, Hidden::Waits)).await;
         self.registry.reports.end_restore();
-        self.problems()
-            .iter()
-            .for_each(|it| tracing::error!(target: LOG_TARGET, "{}", it.escape_debug()));
+        for problem in self.problems() {
+            tracing::error!(target: LOG_TARGET, "{}", problem.escape_debug());
+        }
     }
 
     /// Runs as many of the unfit services as the limits allow, the smallest first. They are
@@ -97,6 +99,7 @@ impl Sources {
         if self.registry.check(&changes).await.is_err() {
             changes.clear();
         }
+        // A binary search for the longest start of the list that fits.
         let (mut fitting, mut step) = (changes.len(), waiting.len());
         changes.append(&mut waiting);
         while step > 0 {
@@ -144,10 +147,12 @@ impl Sources {
         let lists = lock(&self.lists);
         let unwritten =
             self.disk.is_hanging().then_some(NO_RESPONSE).or(lists.unwritten.as_deref());
-        let mut problems = Vec::from_iter(match (&lists.unread, unwritten) {
-            (Some(why), _) => Some(format!("the stored services are not restored yet: {why}")),
-            (None, why) => why.map(|why| format!("changes of services are not stored yet: {why}")),
-        });
+        let mut problems = Vec::new();
+        if let Some(why) = &lists.unread {
+            problems.push(format!("the stored services are not restored yet: {why}"));
+        } else if let Some(why) = unwritten {
+            problems.push(format!("changes of services are not stored yet: {why}"));
+        }
         problems.extend_from_slice(&lists.damage);
         for (id, entry) in &lists.stored.services {
             let why = match &entry.service {
