@@ -87,10 +87,12 @@ impl Ports {
 fn spawn_thread(name: &str) -> io::Result<(Handle, Stop)> {
     let mut builder = runtime::Builder::new_current_thread();
     let runtime = builder.enable_all().max_blocking_threads(CATALOG_DISK_THREADS).build()?;
-    let (handle, (mut ended, stop)) = (runtime.handle().clone(), oneshot::channel());
+    let handle = runtime.handle().clone();
+    // Both channels signal by being dropped.
+    let (mut stop_signal, stop) = oneshot::channel();
     let (alive, is_dead) = oneshot::channel::<()>();
     thread::Builder::new().name(name.to_owned()).spawn(move || {
-        runtime.block_on(ended.closed());
+        runtime.block_on(stop_signal.closed());
         runtime.shutdown_background();
         drop(alive);
     })?;
@@ -126,11 +128,10 @@ impl Services {
         let (own, data_dir) = (node.clone(), settings.data_dir.clone());
         let (services, publishes) = (settings.services.clone(), settings.publish_check_output);
         let started = runtime.spawn(boxed(async move {
-            match publishes {
-                true => Catalog::start_before(&own, data_dir.as_deref(), &services).await,
-                false => {
-                    Catalog::start_with_local_output(&own, data_dir.as_deref(), &services).await
-                }
+            if publishes {
+                Catalog::start_before(&own, data_dir.as_deref(), &services).await
+            } else {
+                Catalog::start_with_local_output(&own, data_dir.as_deref(), &services).await
             }
         }));
         let catalog = started.await.map_err(|error| failed(error.into()))?;

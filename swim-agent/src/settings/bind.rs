@@ -25,30 +25,27 @@ impl Bind {
             Some((name, port)) => (name, port.parse().ok()),
             None => (text, Some(DEFAULT_PORT)),
         };
-        match port {
-            Some(port) if name.contains('/') => {
+        if let Some(port) = port {
+            if name.contains('/') {
                 let network = name.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
-                Ok(Self::Network(network.unwrap_or(name).parse()?, port))
+                return Ok(Self::Network(network.unwrap_or(name).parse()?, port));
             }
-            // An alias, such as `eth0:1`, looks like an interface with a port.
-            Some(_)
-                if name != text
-                    && is_usual_interface(name)
-                    && has_address(|it| it.name == text) =>
-            {
-                Ok(Self::Interface(text.to_owned(), DEFAULT_PORT))
+            if is_usual_interface(name) {
+                // An alias, such as `eth0:1`, looks like an interface with a port.
+                let is_alias = name != text && has_address(|it| it.name == text);
+                let (name, port) = if is_alias { (text, DEFAULT_PORT) } else { (name, port) };
+                return Ok(Self::Interface(name.to_owned(), port));
             }
-            Some(port) if is_usual_interface(name) => Ok(Self::Interface(name.to_owned(), port)),
-            _ => match (listen_address(text, DEFAULT_PORT), port) {
-                (Ok(address), _) => Ok(Self::Address(address)),
-                (Err(_), Some(port)) if has_address(|it| it.name == name) => {
-                    Ok(Self::Interface(name.to_owned(), port))
-                }
-                (Err(why), _) if why.starts_with("expected") => {
-                    Err(format!("{why}, or an interface or a network, such as eth0 or 10.8.0.0/24"))
-                }
-                (Err(why), _) => Err(why),
-            },
+        }
+        match (listen_address(text, DEFAULT_PORT), port) {
+            (Ok(address), _) => Ok(Self::Address(address)),
+            (Err(_), Some(port)) if has_address(|it| it.name == name) => {
+                Ok(Self::Interface(name.to_owned(), port))
+            }
+            (Err(why), _) if why.starts_with("expected") => {
+                Err(format!("{why}, or an interface or a network, such as eth0 or 10.8.0.0/24"))
+            }
+            (Err(why), _) => Err(why),
         }
     }
 

@@ -86,10 +86,8 @@ fn has_hcl_block(text: &str) -> bool {
 /// Returns the keys outside of blocks, with their lines.
 fn top_keys(text: &str) -> Vec<(usize, String)> {
     if let Ok(object) = serde_json::from_str::<Map<String, Value>>(text) {
-        let line = |key: &String| {
-            text[..text.find(&format!("\"{key}\"")).unwrap_or(0)].matches('\n').count() + 1
-        };
-        return object.keys().take(1_000).map(|key| (line(key), key.to_lowercase())).collect();
+        let with_line = |key: &String| (serf::line_of_key(text, key), key.to_lowercase());
+        return object.keys().take(1_000).map(with_line).collect();
     }
     let key = |line: &str| line.split([' ', '=', '{']).next().unwrap_or_default().to_owned();
     (1..).zip(text.lines().map(key)).collect()

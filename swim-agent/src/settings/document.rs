@@ -54,9 +54,10 @@ impl<'a> Document<'a> {
         for error in errors {
             let span = error.span().unwrap_or_default();
             let line = document.line(span.start);
-            if std::mem::replace(&mut last_line, line) == line || report.is_full() {
+            if line == last_line || report.is_full() {
                 continue;
             }
+            last_line = line;
             let mut why = error.message().trim().replace('\n', " ");
             let written = text[document.line_starts[line - 1]..].lines().next().unwrap_or_default();
             if let Some(char) = written.chars().find(|char| LOOKALIKES.contains(char)) {

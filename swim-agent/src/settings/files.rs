@@ -44,7 +44,8 @@ pub(super) fn read(given: &[PathBuf], report: &mut Report) -> Vec<ConfigFile> {
     };
     let mut paths = Vec::new();
     for path in given {
-        match if path.is_dir() { list(path, report) } else { Ok(vec![path.clone()]) } {
+        let listed = if path.is_dir() { list(path, report) } else { Ok(vec![path.clone()]) };
+        match listed {
             Ok(found) => paths.extend(found),
             Err(error) => fail(path, error.to_string(), report),
         }
@@ -72,13 +73,12 @@ pub(super) fn read(given: &[PathBuf], report: &mut Report) -> Vec<ConfigFile> {
             return Vec::new();
         }
     }
-    if let (None, [path, ..]) = (files.first(), given)
+    if files.is_empty()
         && report.error_count() == 0
+        && let Some(path) = given.first()
     {
-        report.warn(
-            Place::default(),
-            format!("{}: the directory has no file *.toml", path.display()),
-        );
+        let why = format!("{}: the directory has no file *.toml", path.display());
+        report.warn(Place::default(), why);
     }
     files
 }
@@ -104,14 +104,11 @@ fn selects(path: &Path, report: &mut Report) -> bool {
     if fs::metadata(path).is_ok_and(|it| !it.is_file()) {
         return false;
     }
+    let is_of_consul = |file: ConfigFile| consul::is_its_file(&file.name, &file.text);
     match path.extension().and_then(|it| it.to_str()) {
         // A file of Consul gets an error too, because its services would be missing.
         Some("toml" | "hcl") => true,
-        Some("json")
-            if ConfigFile::read(path).is_ok_and(|it| consul::is_its_file(&it.name, &it.text)) =>
-        {
-            true
-        }
+        Some("json") if ConfigFile::read(path).is_ok_and(is_of_consul) => true,
         _ if looks_like_configuration(path) => {
             let why = "ignored, because swim reads only files *.toml";
             report.warn(Place::default(), format!("{}: {why}", path.display()));
@@ -133,12 +130,11 @@ fn looks_like_configuration(path: &Path) -> bool {
     }
     let begins_like_toml = |file: ConfigFile| {
         let mut lines = file.text.lines().map(str::trim);
-        let first = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
-        first.is_some_and(|line| {
-            let start = line.split_once(" = ").map_or("", |(key, _)| key.trim_end());
-            let header = line.strip_prefix('[').unwrap_or_default();
-            [start, header].iter().any(|it| !it.is_empty() && !it.contains(' '))
-        })
+        let first = lines.find(|it| !it.is_empty() && !it.starts_with('#')).unwrap_or_default();
+        let is_word = |text: &str| !text.is_empty() && !text.contains(' ');
+        let is_pair = first.split_once(" = ").is_some_and(|(key, _)| is_word(key.trim_end()));
+        let is_header = first.strip_prefix('[').is_some_and(is_word);
+        is_pair || is_header
     };
     FORMATS.contains(&extension.as_str()) || ConfigFile::read(path).is_ok_and(begins_like_toml)
 }

@@ -89,9 +89,11 @@ fn read_table(
     }
     let [filter, command, timeout] = KEYS.map(|key| entries.iter().find(|entry| entry.key == key));
     let timeout = timeout.and_then(|entry| self::timeout().read(entry, report));
-    let filters = kind::text("FILTER", Filters::parse);
-    let filters =
-        filter.map_or_else(|| Some(filters.parse_default("*")), |it| filters.read(it, report));
+    let filter_kind = kind::text("FILTER", Filters::parse);
+    let filters = match filter {
+        Some(entry) => filter_kind.read(entry, report),
+        None => Some(filter_kind.parse_default("*")),
+    };
     let missing = || table.place_of_missing("command");
     let place = command.map_or_else(missing, |entry| entry.place().without_value());
     let text = command.and_then(|entry| entry.value().as_str()).unwrap_or_default();
@@ -99,6 +101,7 @@ fn read_table(
         report.error(place, "expected a command for the shell, in quotes");
         return None;
     };
-    let filter = filter.map_or_else(|| place.clone(), Entry::place);
-    filters.and(Some((Configured { handler, timeout }, Places { filter, command: place })))
+    let places = Places { filter: filter.map_or(place.clone(), Entry::place), command: place };
+    // An invalid filter ends the reading only here, so that the command gets its error too.
+    filters.is_some().then_some((Configured { handler, timeout }, places))
 }

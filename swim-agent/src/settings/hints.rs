@@ -19,8 +19,9 @@ pub(crate) fn report_unknown(
         return;
     }
     let key = shortened(entry.key);
+    let plain = spelled_as_key(&key);
     let is_in_table = entry.name != key;
-    let hint = if let Some(right) = expected.iter().find(|it| **it == spelled_as_key(&key)) {
+    let hint = if let Some(right) = expected.iter().find(|it| **it == plain) {
         format!(": did you mean `{right}`?")
     } else if let Some(hint) = misplaced(&key, table) {
         // `tls_cert` is the agent's own certificate, and `tls_cert_file` that of a check.
@@ -28,16 +29,13 @@ pub(crate) fn report_unknown(
             Some(local) => format!(" here: did you mean `{local}`? Otherwise {hint}"),
             None => format!(" here, but {hint}"),
         }
-    } else if let Some(instead) = serf::replacement(&spelled_as_key(&key)).filter(|_| !is_in_table)
-    {
+    } else if !is_in_table && let Some(instead) = serf::replacement(&plain) {
         format!(", which is a key of Serf: {instead}")
-    } else if let Some(instead) =
-        consul::replacement(&spelled_as_key(&key)).filter(|_| !is_in_table)
-    {
+    } else if !is_in_table && let Some(instead) = consul::replacement(&plain) {
         format!(", which is a key of Consul: {instead}")
-    } else if table.iter().any(|about| about.is_flag_only && about.key == spelled_as_key(&key)) {
-        format!(": only the flag --{} sets it", spelled_as_key(&key).replace('_', "-"))
-    } else if let Some(about) = table.iter().find(|it| is_other_name(&key, it) && !is_in_table) {
+    } else if table.iter().any(|about| about.is_flag_only && about.key == plain) {
+        format!(": only the flag --{} sets it", plain.replace('_', "-"))
+    } else if !is_in_table && let Some(about) = table.iter().find(|it| is_other_name(&key, it)) {
         format!(": did you mean `{}`?", about.key)
     } else if let Some(similar) = most_similar(&key, expected) {
         format!(": did you mean `{similar}`?")

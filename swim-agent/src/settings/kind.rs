@@ -1,7 +1,7 @@
 //! Kinds of values. A kind has one parser for flags, variables and the file.
 
 use std::ffi::OsStr;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::ErrorKind;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -119,17 +119,13 @@ impl Form {
             return Ok(path);
         }
         // Opening a pipe would block, or end its writer.
-        let access = path
-            .metadata()
-            .and_then(|it| if it.is_file() { File::open(&path).map(drop) } else { Ok(()) });
-        match access {
-            Err(error)
-                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) =>
-            {
-                Err((Severity::Unavailable, error.to_string()))
-            }
-            _ => Ok(path),
+        let open = |it: Metadata| if it.is_file() { File::open(&path).map(drop) } else { Ok(()) };
+        if let Err(error) = path.metadata().and_then(open)
+            && matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied)
+        {
+            return Err((Severity::Unavailable, error.to_string()));
         }
+        Ok(path)
     }
 
     /// Reports a value. The path of a file is shown unless it may be the secret that belongs in it.
@@ -216,14 +212,16 @@ pub(crate) fn time(range: RangeInclusive<&'static str>) -> Kind<std::time::Durat
     let bound = |text| duration::parse(text).expect("the bounds of the table are valid");
     let bounds = bound(min)..=bound(max);
     let kind = text("TIME", move |text| {
-        let time = duration::parse(if text == "0" { "0s" } else { text }).ok();
-        let time = time.filter(|time| bounds.contains(time));
-        // Another spelling would not help a time that is out of range.
-        let days =
-            text.strip_suffix('d').and_then(|days| duration::parse(&format!("{days}h")).ok());
-        let is_outside = days.is_some_and(|days| !bounds.contains(&days.saturating_mul(24)));
-        let hint = || if is_outside { String::new() } else { duration::hint(text) };
-        time.ok_or_else(|| format!("expected a time from {min} to {max}, such as 5s{}", hint()))
+        let parsed = duration::parse(if text == "0" { "0s" } else { text });
+        if let Some(time) = parsed.ok().filter(|time| bounds.contains(time)) {
+            return Ok(time);
+        }
+        // Days are no unit, but another spelling would not help if they are out of range.
+        let as_hours =
+            text.strip_suffix('d').and_then(|it| duration::parse(&format!("{it}h")).ok());
+        let is_outside = as_hours.is_some_and(|it| !bounds.contains(&it.saturating_mul(24)));
+        let hint = if is_outside { String::new() } else { duration::hint(text) };
+        Err(format!("expected a time from {min} to {max}, such as 5s{hint}"))
     });
     let range = Some(format!("{min} to {max}"));
     kind.with_form(|form| (form.syntax, form.range) = (Syntax::Quantity, range))
@@ -235,10 +233,8 @@ pub(crate) fn millis() -> Kind<u64> {
         let with_unit = || u64::try_from(duration::parse(text).ok()?.as_millis()).ok();
         let expected =
             "expected milliseconds, a whole number such as 1000, or a time such as \"1s\"";
-        text.parse()
-            .ok()
-            .or_else(with_unit)
-            .ok_or_else(|| expected.to_owned() + &duration::hint(text))
+        let millis = text.parse().ok().or_else(with_unit);
+        millis.ok_or_else(|| expected.to_owned() + &duration::hint(text))
     });
     kind.with_form(|form| form.syntax = Syntax::Quantity)
 }

@@ -151,7 +151,8 @@ fn check_tokens(settings: &Settings, report: &mut Report) {
             );
             report.warn(report.place(key), why);
         }
-        if let Some((other, ..)) = files.iter().take(at).find(|it| it.1.overlaps(file)) {
+        let mut earlier = files.iter().take(at);
+        if let Some((other, ..)) = earlier.find(|(_, other, _)| other.overlaps(file)) {
             let why = format!("a line is also the token of {other}, and would have its rights");
             report.error(report.place(key), why);
         }

@@ -72,21 +72,24 @@ pub(crate) fn texts<'a>(
             report.warn(entry.place(), why);
         }
         // Nothing can slip into a table in braces.
-        if let Some(hint) = hints::misplaced(entry.key, table).filter(|_| metadata.has_header()) {
+        if metadata.has_header()
+            && let Some(hint) = hints::misplaced(entry.key, table)
+        {
             let setting = table.iter().find(|about| about.has_key(&entry.key.replace('-', "_")));
-            let is_error = match (entry.value().as_str(), setting) {
+            let is_rejected = match (entry.value().as_str(), setting) {
                 // Keys with dashes were released as valid metadata.
                 (Some(text), Some(about)) => is_error(about, text) && !entry.key.contains('-'),
-                (text, _) => text.is_none(),
+                (Some(_), None) => false,
+                (None, _) => true,
             };
-            let severity = if is_error { Severity::Invalid } else { Severity::Warning };
+            let severity = if is_rejected { Severity::Invalid } else { Severity::Warning };
             let why = format!(
                 "this counts as metadata, but {hint}. For metadata of that name, \
                 write the table as metadata = {{ {} = \"...\" }}",
                 entry.key
             );
             report.add(severity, entry.place().without_value(), why);
-            if is_error {
+            if is_rejected {
                 continue;
             }
         }

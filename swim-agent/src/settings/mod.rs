@@ -148,12 +148,8 @@ fn load_files(
     if report.error_count() > 0 {
         return Err(Rejected { report: Box::new(report), log_format: settings.log_format });
     }
-    Ok(Loaded {
-        settings,
-        tls,
-        shown: shown::of(&sources),
-        warnings: report.lines(report.warnings()),
-    })
+    let warnings = report.lines(report.warnings());
+    Ok(Loaded { settings, tls, shown: shown::of(&sources), warnings })
 }
 
 impl From<Rejected> for Failure {

@@ -114,7 +114,9 @@ fn warn_of_seconds(tunable: &Tunable, entry: &Entry<'_>, given: &ByProfile, repo
     let millis = |options: &Options| (tunable.show)(options).parse().unwrap_or(0_u64);
     let (number, usual) = (millis(given.options(Profile::Local)), millis(&Options::local()));
     let has_unit = entry.value().as_str().is_some_and(|text| text.contains(char::is_alphabetic));
-    if tunable.form.syntax == Syntax::Quantity && !has_unit && (1..usual / 32).contains(&number) {
+    // 32 is the square root of the factor between both units.
+    let is_closer_as_seconds = (1..usual / 32).contains(&number);
+    if tunable.form.syntax == Syntax::Quantity && !has_unit && is_closer_as_seconds {
         let why = format!("this means milliseconds: write \"{number}s\", or \"{number}ms\"");
         report.warn(entry.place(), why);
     }
@@ -148,7 +150,8 @@ pub(crate) fn check(
         };
         // An invalid value has the default here, which the operator did not choose.
         let mut keys = names.iter().map(|name| key(name)).chain(["profile".to_owned()]);
-        if names.len() > 1 && keys.any(|key| report.is_given(&key) && !report.is_valid(&key)) {
+        let is_conflict = names.len() > 1;
+        if is_conflict && keys.any(|key| report.is_given(&key) && !report.is_valid(&key)) {
             continue;
         }
         let (written, others): (Vec<_>, Vec<_>) =

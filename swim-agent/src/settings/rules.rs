@@ -33,8 +33,8 @@ pub(crate) fn check(settings: &Settings, report: &mut Report) {
 
 /// Checks the certificate of an agent that will take the name of its host.
 pub(crate) fn check_host_name(settings: &Settings, tls: &Tls, report: &mut Report) {
-    let takes_it = !report.is_given("name") && settings.data_dir.is_none();
-    if let Some(Err(why)) = host_name().filter(|_| takes_it).map(|name| tls.check_name(&name)) {
+    let takes_host_name = !report.is_given("name") && settings.data_dir.is_none();
+    if takes_host_name && let Some(Err(why)) = host_name().map(|name| tls.check_name(&name)) {
         report.add(Severity::NeedsFlag, Place::default(), why);
     }
 }

@@ -66,6 +66,12 @@ pub(super) fn is_json(text: &str) -> bool {
     text.trim_start().starts_with('{')
 }
 
+/// Returns the first line of a JSON text that has this key.
+pub(super) fn line_of_key(text: &str, key: &str) -> usize {
+    let start = text.find(&format!("\"{key}\"")).unwrap_or(0);
+    text[..start].matches('\n').count() + 1
+}
+
 /// Reports that a file is JSON, and what to write for each of its keys. No value is shown.
 pub(super) fn report_json(name: &str, text: &str, table: &[&About], report: &mut Report) {
     report.error(Place::of_line(name, 1), "this file is JSON, as for Serf, but swim reads TOML");
@@ -77,8 +83,7 @@ pub(super) fn report_json(name: &str, text: &str, table: &[&About], report: &mut
     for key in object.keys().take(1_000) {
         let is_ours = table.iter().any(|about| about.has_key(key));
         let other = if is_ours { "it has the same name" } else { NO_SETTING };
-        let before = &text[..text.find(&format!("\"{key}\"")).unwrap_or(0)];
-        let place = Place::of_line(name, before.matches('\n').count() + 1).with_key(shortened(key));
+        let place = Place::of_line(name, line_of_key(text, key)).with_key(shortened(key));
         report.error(place, replacement(key).unwrap_or(other));
     }
 }

@@ -48,8 +48,8 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Service> {
             }
         }
         if let Some(id) = find("id").or(find("name"))
-            && let Some(first) =
-                id.value().as_str().and_then(|text| ids.insert(text, id.location()))
+            && let Some(text) = id.value().as_str()
+            && let Some(first) = ids.insert(text, id.location())
         {
             let why = format!("two services have this ID: give each its own `id` (see {first})");
             report.error(id.place(), why);

@@ -164,10 +164,8 @@ impl<'a> Sources<'a> {
         };
         let place = overrides.first().map(|given| given.place.clone());
         // An empty list is the default.
-        let written = entries
-            .iter()
-            .copied()
-            .find(|it| it.value().as_array().is_none_or(|list| !list.is_empty()));
+        let is_empty = |it: &Entry<'_>| it.value().as_array().is_some_and(|list| list.is_empty());
+        let written = entries.iter().copied().find(|it| !is_empty(it));
         if let Some(place) = place.or_else(|| written.map(Entry::place)) {
             report.set_place(about.key, place);
         }

@@ -55,21 +55,26 @@ impl TokenFiles {
         }
         // A token may move from one file to another, so all files are read before this check. The
         // former tokens of a refused file can cause a further overlap.
-        while let refused @ [_, ..] = &read.changes_that_overlap(self)[..] {
-            for &(at, other) in refused {
+        loop {
+            let refused = read.changes_that_overlap(self);
+            if refused.is_empty() {
+                return (read, warnings);
+            }
+            for (at, other) in refused {
                 warn(RIGHTS[at].0, format!("a line is also the token of {other}"));
                 read.0[at].clone_from(&self.0[at]);
             }
         }
-        (read, warnings)
     }
 
     /// Returns the position of each changed file that shares a token, and the key of the other file.
     fn changes_that_overlap(&self, former: &Self) -> Vec<(usize, &'static str)> {
         let overlap = |at: usize| {
-            let file = self.0[at].as_ref().filter(|_| self.0[at] != former.0[at])?;
-            let (other, ..) = self.iter().find(|it| it.0 != RIGHTS[at].0 && it.1.overlaps(file))?;
-            Some((at, other))
+            let (own_key, _) = RIGHTS[at];
+            let changed = self.0[at].as_ref().filter(|_| self.0[at] != former.0[at])?;
+            let mut others = self.iter().filter(|(key, ..)| *key != own_key);
+            let (other_key, ..) = others.find(|(_, other, _)| other.overlaps(changed))?;
+            Some((at, other_key))
         };
         (0..RIGHTS.len()).filter_map(overlap).collect()
     }

@@ -26,10 +26,8 @@ pub(super) fn warn(sources: &Sources<'_>, report: &mut Report) {
     for name in env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {
         let mut known = sources.table.iter().filter_map(|about| about.variable.as_deref());
         if let Some(meant) = known.find(|it| *it != name && letters(it) == letters(&name)) {
-            report.warn(
-                Place::of_key(&name),
-                format!("this variable is ignored: did you mean {meant}?"),
-            );
+            let why = format!("this variable is ignored: did you mean {meant}?");
+            report.warn(Place::of_key(&name), why);
         }
     }
 }
@@ -55,23 +53,35 @@ pub(super) fn is_placeholder(text: &str) -> bool {
 
 /// Returns whether a text has a variable of a shell, of Kubernetes, systemd, Windows or a template.
 fn has_variable(text: &str) -> bool {
-    let is_name = |letter: char| letter.is_ascii_alphabetic() || letter == '_';
-    let name_len = |rest: &str| rest.find(|it| !is_name(it)).unwrap_or(rest.len());
-    let is_of_shell = |rest: &str| match rest.strip_prefix(['{', '(']) {
-        Some(name) => name.starts_with(is_name),
-        None => name_len(rest) > 1,
-    };
-    // A URL has two hex digits after the sign, and an IPv6 address the name of an interface.
-    let is_of_system = |rest: &str| match rest.split_at(name_len(rest)) {
-        (letter, after) if letter.len() == 1 => !after.starts_with(|it: char| it.is_ascii_digit()),
-        (name, after) => name.len() > 2 && after.starts_with('%'),
-    };
     let after = |sign| text.match_indices(sign).map(|(at, _)| &text[at + 1..]);
-    after('$').any(is_of_shell)
-        || after('%').any(is_of_system)
-        || after('`').count() > 1
-        || text.contains("{{") && text.contains("}}")
-        || text.contains("<%=")
+    let has_backticks = text.matches('`').count() > 1;
+    let has_template = text.contains("{{") && text.contains("}}") || text.contains("<%=");
+    after('$').any(is_dollar_variable)
+        || after('%').any(is_percent_variable)
+        || has_backticks
+        || has_template
+}
+
+/// Returns whether the text after a `$` makes it a variable: `${A}`, `$(A)` or `$HOME`.
+fn is_dollar_variable(text: &str) -> bool {
+    let in_brackets = text.strip_prefix(['{', '(']);
+    let (name, _) = split_name(in_brackets.unwrap_or(text));
+    if in_brackets.is_some() { !name.is_empty() } else { name.len() > 1 }
+}
+
+/// Returns whether the text after a `%` makes it a variable: `%H` of systemd or `%NAME%` of
+/// Windows. `%C3` in a URL and `%eth0` in an IPv6 address are none.
+fn is_percent_variable(text: &str) -> bool {
+    let (name, rest) = split_name(text);
+    let is_of_systemd = name.len() == 1 && !rest.starts_with(|it: char| it.is_ascii_digit());
+    let is_of_windows = name.len() > 2 && rest.starts_with('%');
+    is_of_systemd || is_of_windows
+}
+
+/// Splits a text after its leading letters and underscores.
+fn split_name(text: &str) -> (&str, &str) {
+    let end = text.find(|it: char| !it.is_ascii_alphabetic() && it != '_');
+    text.split_at(end.unwrap_or(text.len()))
 }
 
 #[cfg(test)]

@@ -228,11 +228,10 @@ impl Sources {
             if error.is_untimely() { Flaw { severity: Severity::Untimely, ..flaw } } else { flaw }
         })?;
         // A certificate without the name of any member fits no default name either.
-        if name.map_or(identity.names().is_empty(), |name| !identity.is_for(name)) {
-            return Err(invalid(
-                "tls_cert",
-                self.other_name(name.unwrap_or("a member"), &identity),
-            ));
+        let has_name = name.map_or(!identity.names().is_empty(), |name| identity.is_for(name));
+        if !has_name {
+            let why = self.other_name(name.unwrap_or("a member"), &identity);
+            return Err(invalid("tls_cert", why));
         }
         Ok(identity)
     }
