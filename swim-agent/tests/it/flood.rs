@@ -7,7 +7,7 @@ use std::net::{TcpStream, UdpSocket};
 use std::thread;
 use std::time::Instant;
 
-use crate::common::{Agent, TIMEOUT, is_sweep, send_junk, swim, until};
+use crate::common::{Agent, TIMEOUT, send_junk, skip_unless_sweep, swim, until};
 
 /// Events that each agent is offered in a burst, and number of bursts.
 const AT_A_TIME: usize = 40;
@@ -72,7 +72,7 @@ fn counters(agent: &Agent) -> BTreeMap<String, u64> {
 
 #[test]
 fn flood_of_events_is_fully_counted_without_deaths() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let mut agents = vec![start("n1", None)];

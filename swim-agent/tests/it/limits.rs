@@ -1,13 +1,13 @@
 //! Tests of inputs that must cost little and reveal nothing: patterns, large files, Serf's keys.
 #![cfg(unix)]
 
-use crate::common::{Agent, assert_fails, file, is_sweep, run, stderr, stdout};
+use crate::common::{Agent, assert_fails, file, run, skip_unless_sweep, stderr, stdout};
 
 const SECRET: &str = "c2VjcmV0LXNlY3JldC1zZWNyZXQtc2VjcmV0LXNlY3I=";
 
 #[test]
 fn patterns_of_a_query_share_one_budget() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let agent = Agent::start("a", &["--meta", "host=web-1"]);

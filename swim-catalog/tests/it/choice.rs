@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use crate::dns::records;
 use crate::faulty::Losses;
-use crate::support::{SECOND, address, healthy, is_sweep, sized, until};
+use crate::support::{SECOND, address, healthy, sized, skip_unless_sweep, until};
 
 /// Members with an instance of `web` each. The first one is asked.
 struct Cluster {
@@ -132,7 +132,7 @@ async fn lossy_host_is_avoided_until_it_recovers() {
 
 #[tokio::test(start_paused = true)]
 async fn most_of_twenty_avoid_lossy_host_within_minute() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let cluster = Cluster::new(20).await;

@@ -67,7 +67,18 @@ pub(crate) fn sized<T>(quick: T, full: T) -> T {
     if is_sweep() { full } else { quick }
 }
 
-/// Returns true with `SWIM_SWEEP=1`, as in CI. Slow tests of budgets and large sizes run only then.
-pub(crate) fn is_sweep() -> bool {
+fn is_sweep() -> bool {
     std::env::var_os("SWIM_SWEEP").is_some_and(|it| it == "1")
+}
+
+/// Returns true if a slow test must return at once, and reports it as skipped. The machine lacks
+/// nothing, so `SWIM_REQUIRE=1` does not apply. The harness would hide the output of `eprintln!`.
+pub(crate) fn skip_unless_sweep() -> bool {
+    if is_sweep() {
+        return false;
+    }
+    let thread = std::thread::current();
+    let line = format!("SKIPPED: {}: it needs SWIM_SWEEP=1\n", thread.name().unwrap_or("a test"));
+    let _ = std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes());
+    true
 }

@@ -18,7 +18,7 @@ use swim_transport::{Faulty, Hooked, MemoryTransport, Network, Transport};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufWriter};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::{Authority, is_sweep};
+use crate::support::{Authority, skip_unless_sweep};
 
 pub(crate) fn addr(number: u8) -> SocketAddr {
     ([10, 0, 0, number], 7946).into()
@@ -123,7 +123,7 @@ async fn nodes_over_quic_detect_crashes_and_share_events() {
 /// peer has no certificate.
 #[tokio::test(start_paused = true)]
 async fn start_connects_few_pairs() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let (network, authority) = (Network::new(), Authority::new());

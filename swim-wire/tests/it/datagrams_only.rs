@@ -11,7 +11,7 @@ use swim_core::{GossipAction, GossipProtocol, MemberState, Options};
 use swim_wire::{Codec, Packer, ProtobufCodec};
 
 use crate::common::codec;
-use crate::common::is_sweep;
+use crate::common::skip_unless_sweep;
 
 const MAX_DATAGRAM: usize = 1_232;
 /// The delay of a datagram, and the resolution of timers.
@@ -121,7 +121,7 @@ impl swim_core::Clock for StartTime {
 
 #[test]
 fn three_hundred_cores_converge_under_loss() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     const WINDOW: Duration = Duration::from_secs(10);

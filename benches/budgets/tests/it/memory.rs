@@ -17,7 +17,7 @@ use swim_core::{
 
 use swim_benches::hot::{a_coordinate, joined};
 
-use crate::support::{is_sweep, sized};
+use crate::support::{sized, skip_unless_sweep};
 
 /// Cluster sizes at which tables that double are full or half empty, and one between. Tables of
 /// names are full at 7/8 of a power of two.
@@ -82,7 +82,7 @@ fn coordinates_take_15_bytes_per_member() {
 /// Tables grow as those of the engine.
 #[test]
 fn protocol_with_grown_tables_takes_little_more() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     for n in SIZES {

@@ -12,7 +12,7 @@ use swim_core::GossipMessage;
 use tokio::time::sleep;
 
 use crate::services::kept;
-use crate::support::{is_sweep, stopped_clock};
+use crate::support::{skip_unless_sweep, stopped_clock};
 
 const MAX_NODE: i64 = 74 << 10;
 /// In so small a cluster, this includes the stored event of each join, and buffers that still grow.
@@ -46,7 +46,7 @@ fn heap_per_node(size: u32) -> i64 {
 
 #[test]
 fn node_and_members_stay_within_their_heap() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let (small, large) = (heap_per_node(10), heap_per_node(50));

@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 use tower_service::Service as _;
 
 use crate::services::kept;
-use crate::support::{is_sweep, stopped_clock};
+use crate::support::{skip_unless_sweep, stopped_clock};
 
 fn start() -> (Runtime, Node, Catalog) {
     let mut builder = tokio::runtime::Builder::new_current_thread();
@@ -49,7 +49,7 @@ fn registered_service_takes_few_kilobytes() {
 
 #[test]
 fn checks_at_their_limit_take_bounded_memory() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let (runtime, _node, catalog) = start();

@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 use tokio::time::sleep;
 use tower_service::Service as _;
 
-use crate::support::{is_sweep, stopped_clock};
+use crate::support::{skip_unless_sweep, stopped_clock};
 
 /// Limit of the memory, as a multiple of the size that counts towards `kv_total_limit`.
 const MAX_FACTOR: f64 = 5.0;
@@ -199,7 +199,7 @@ fn ordinary_services_take_memory_in_proportion() {
 
 #[test]
 fn tiny_services_take_memory_in_proportion() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     check("tiny, one name", true, |_| record("a", ""));
@@ -209,7 +209,7 @@ fn tiny_services_take_memory_in_proportion() {
 
 #[test]
 fn tags_and_metadata_take_memory_in_proportion() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     check("one tag each", true, |number| with_tags(1, |_| word(number)));
@@ -221,7 +221,7 @@ fn tags_and_metadata_take_memory_in_proportion() {
 
 #[test]
 fn invalid_services_take_memory_in_proportion() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     check("no JSON", false, |_| "x".repeat(16));
@@ -232,7 +232,7 @@ fn invalid_services_take_memory_in_proportion() {
 
 #[test]
 fn member_with_one_service_takes_little_more() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     const MEMBERS: u32 = 40;

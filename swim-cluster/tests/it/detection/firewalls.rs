@@ -15,7 +15,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
 
 use crate::support::rerouted::two_addresses;
-use crate::support::{addr, alive, buffered, builder, is_sweep, node_builder, over, sized, sweep};
+use crate::support::{
+    addr, alive, buffered, builder, node_builder, over, sized, skip_unless_sweep, sweep,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -145,7 +147,7 @@ async fn rejecting_host_lives_until_it_really_crashes() {
 
 #[tokio::test(start_paused = true)]
 async fn watch_returns_soon_after_a_long_rejection() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let mut cluster = Cluster::start(1).await;

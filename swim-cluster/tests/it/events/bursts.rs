@@ -7,7 +7,7 @@ use swim_transport::Network;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::support::{cluster, is_sweep};
+use crate::support::{cluster, skip_unless_sweep};
 
 /// Counts the user events of an agent until none has come for a while.
 fn count_events(agent: &Node) -> JoinHandle<u64> {
@@ -27,7 +27,7 @@ fn count_events(agent: &Node) -> JoinHandle<u64> {
 
 #[tokio::test(start_paused = true)]
 async fn accepted_events_of_forty_senders_arrive() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let agents = cluster(&Network::new(), 40).await;

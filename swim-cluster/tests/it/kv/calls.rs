@@ -8,7 +8,7 @@ use swim_transport::{Direction, Network};
 use tokio::time::{Instant, sleep};
 
 use crate::support::rerouted::firewalled;
-use crate::support::{alive, builder, cluster, is_sweep, options, over, sized, spawn};
+use crate::support::{alive, builder, cluster, options, over, sized, skip_unless_sweep, spawn};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -312,7 +312,7 @@ async fn newcomer_gets_each_byte_once() {
 
 #[tokio::test(start_paused = true)]
 async fn idle_data_costs_few_bytes() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let mut costs = Vec::new();

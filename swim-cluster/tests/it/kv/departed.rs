@@ -10,7 +10,7 @@ use swim_kv::Replicator;
 use swim_transport::{Direction, Faulty, Network, Protocol};
 use tokio::time::sleep;
 
-use crate::support::{addr, builder, is_sweep, over, sized, state, sweep};
+use crate::support::{addr, builder, over, sized, skip_unless_sweep, state, sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// Far longer than the time for which all members compare the keys of a departed one.
@@ -64,7 +64,7 @@ async fn traffic(network: &Network, writer: &Node) -> [u64; 2] {
 
 #[tokio::test(start_paused = true)]
 async fn traffic_is_normal_soon_after_a_deployment() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let network = Network::new();

@@ -6,7 +6,7 @@ use swim_cluster::{Node, Options};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
 
-use crate::support::{addr, builder, is_sweep};
+use crate::support::{addr, builder, skip_unless_sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 const OLD: u8 = 3;
@@ -48,7 +48,7 @@ async fn mass_join(count: u8, has_kv: bool) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn keys_add_few_streams_to_mass_join() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let (without, with) = (mass_join(100, false).await, mass_join(100, true).await);

@@ -9,7 +9,7 @@ use swim_node::Extension as _;
 use swim_transport::Network;
 use tokio::time::{sleep, timeout};
 
-use crate::support::{Raw, addr, builder, crowd, is_sweep, options, sized};
+use crate::support::{Raw, addr, builder, crowd, options, sized, skip_unless_sweep};
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// A frame lists the heads of 2,048 members.
@@ -61,7 +61,7 @@ async fn new_member_fetches_more_heads_than_one_frame() {
 
 #[tokio::test(start_paused = true)]
 async fn repair_and_pages_survive_large_gaps() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let network = Network::new();
@@ -87,7 +87,7 @@ async fn repair_and_pages_survive_large_gaps() {
 
 #[tokio::test(start_paused = true)]
 async fn new_members_do_not_end_each_others_pages() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let network = Network::new();

@@ -7,7 +7,7 @@ use swim_cluster::{MemberState, Node, Options};
 use swim_transport::{Direction, Faulty, Network, Protocol};
 use tokio::time::{sleep, timeout};
 
-use crate::support::{addr, builder, cluster, is_sweep, options, over, spawn, state};
+use crate::support::{addr, builder, cluster, options, over, skip_unless_sweep, spawn, state};
 
 /// Returns the items until none has come for half a minute.
 async fn read(watch: &mut MemberWatch) -> Vec<String> {
@@ -75,7 +75,7 @@ async fn slow_reader_gets_the_final_state() {
 
 #[tokio::test(start_paused = true)]
 async fn many_unread_changes_are_no_restart() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let network = Network::new();

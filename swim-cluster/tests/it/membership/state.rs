@@ -5,7 +5,9 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::support::{addr, alive, buffered, builder, hosts, is_sweep, node_builder, options};
+use crate::support::{
+    addr, alive, buffered, builder, hosts, node_builder, options, skip_unless_sweep,
+};
 use swim_cluster::state::{self, Standing};
 use swim_cluster::{Node, SaveError, SpawnError};
 use swim_core::Options;
@@ -127,7 +129,7 @@ async fn start_saved(network: &Network, place: &Path, number: u8, seeds: Option<
 
 #[tokio::test(start_paused = true)]
 async fn large_cluster_reforms_after_a_full_outage() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     const COUNT: u8 = 30;

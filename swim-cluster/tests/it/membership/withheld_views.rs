@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::support::{
-    Raw, addr, alive, builder, four_with_restricted_first, gossip_of, hosts, is_sweep, over, spawn,
-    until,
+    Raw, addr, alive, builder, four_with_restricted_first, gossip_of, hosts, over,
+    skip_unless_sweep, spawn, until,
 };
 use swim_cluster::Node;
 use swim_core::{Digest, GossipMessage, MemberState, MemberUpdate};
@@ -289,7 +289,7 @@ async fn crowded(room: usize) -> (Network, Vec<Node>) {
 
 #[tokio::test(start_paused = true)]
 async fn permanently_different_views_are_rarely_compared() {
-    if !is_sweep() {
+    if skip_unless_sweep() {
         return;
     }
     let (network, agents) = crowded(usize::from(CROWD)).await;
