@@ -1,5 +1,6 @@
 //! The interface with named timers: what each call returns. `Timers::Named` lists the timers.
 
+mod cluster;
 mod dissemination;
 mod members;
 mod probes;

@@ -11,16 +11,19 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg32;
 use swim_core::{
     Clock, Decline, EventKind, GossipAction, GossipProtocol, Mechanisms, MemberEvent, MemberId,
-    MemberState, Options, UserEvent, UserQuery,
+    MemberState, Options, Timers, UserEvent, UserQuery,
 };
 
 mod clock;
 pub(crate) mod events;
 pub(crate) mod lone;
+mod named_timers;
 mod network;
 mod users;
 
 pub(crate) use clock::ManualClock;
+use named_timers::NamedTimers;
+pub(crate) use named_timers::{Fired, TICK, prototype};
 pub(crate) use network::Sent;
 use network::{Blocked, Censor, Distances, Packet, Tamper};
 
@@ -77,6 +80,8 @@ struct Node {
     loss_in: f64,
     /// Time of the next wake-up, as entered in [`Cluster::wakes`].
     wake: Option<u64>,
+    /// `None` if the protocol owns its timers.
+    timers: Option<NamedTimers>,
 }
 
 /// Nodes, the packets between them, and the events that they reported.
@@ -109,6 +114,10 @@ pub(crate) struct Cluster {
     sent: Option<Vec<Sent>>,
     /// Member events: virtual time in microseconds, reporting node, event.
     pub(crate) events: Vec<(u64, usize, MemberEvent)>,
+    /// Changes of state: time, reporting node, member, new state. Only with named timers.
+    pub(crate) changes: Vec<(u64, usize, MemberId, MemberState)>,
+    /// The ticks and named timers that have fired.
+    pub(crate) fired: Vec<Fired>,
     /// User events: time, receiving node, event.
     pub(crate) received: Vec<(u64, usize, Arc<UserEvent>)>,
     /// Queries: time, receiving node, query ID, query.
@@ -148,6 +157,8 @@ impl Cluster {
             blocked: None,
             sent: None,
             events: Vec::new(),
+            changes: Vec::new(),
+            fired: Vec::new(),
             received: Vec::new(),
             asked: Vec::new(),
             answers: Vec::new(),
@@ -185,9 +196,17 @@ impl Cluster {
     pub(crate) fn start_named(&mut self, node: usize, name: MemberId, address: SocketAddr) {
         let mut options = self.options.clone();
         options.seed = Some(self.rng.random());
-        options.events = true;
-        options.boot_epoch = self.epoch;
-        self.epoch += 1;
+        let mut timers = None;
+        if options.timers == Timers::Named {
+            // As with `GossipProtocol::new`, the node has no boot epoch and reports no events.
+            let interval = options.gossip.base.probe_interval * 1_000;
+            let first_tick = self.clock.micros() + self.rng.random_range(0..interval);
+            timers = Some(NamedTimers::new(first_tick, interval));
+        } else {
+            options.events = true;
+            options.boot_epoch = self.epoch;
+            self.epoch += 1;
+        }
         let protocol = GossipProtocol::builder(name, address)
             .options(options)
             .clock(self.clock.clone())
@@ -202,12 +221,12 @@ impl Cluster {
             loss_out: 0.0,
             loss_in: 0.0,
             wake: None,
+            timers,
         };
         if let Some(wake) = self.nodes.insert(node, started).and_then(|before| before.wake) {
             self.wakes.remove(&(wake, node));
         }
-        let now = self.clock.now();
-        self.act(node, |protocol| protocol.handle_timeout(now));
+        self.wake_up(node);
     }
 
     pub(crate) fn join(&mut self, node: usize, seed: usize) {
@@ -281,20 +300,25 @@ impl Cluster {
         call: impl FnOnce(&mut GossipProtocol) -> Vec<GossipAction>,
     ) {
         let actions = call(&mut self.node_mut(node).protocol);
-        self.note_wake(node);
-        let from = self.nodes[&node].address;
+        let (now, from) = (self.clock.micros(), self.nodes[&node].address);
         for action in actions {
             match action {
                 GossipAction::Send { to, message } => self.post(from, to, message, false),
                 GossipAction::SendByStream { to, message } => self.post(from, to, message, true),
-                GossipAction::Event(event) => {
-                    self.events.push((self.clock.micros(), node, event));
+                GossipAction::Event(event) => self.events.push((now, node, event)),
+                GossipAction::MembershipChange { member, new_state, .. } => {
+                    if self.nodes[&node].timers.is_some() {
+                        self.changes.push((now, node, member, new_state));
+                    }
                 }
-                GossipAction::MembershipChange { .. } => {}
-                GossipAction::ScheduleTimer { .. } => panic!("timers are owned"),
+                GossipAction::ScheduleTimer { name, delay } => {
+                    let timers = self.node_mut(node).timers.as_mut().expect("timers are owned");
+                    timers.schedule(name, now + delay.as_micros() as u64);
+                }
                 other => self.record_user_action(node, other),
             }
         }
+        self.note_wake(node);
     }
 
     /// Returns a hash of all reported events.
@@ -316,18 +340,29 @@ impl Cluster {
         if packet <= wake {
             self.deliver();
         } else {
+            self.wake_up(node);
+        }
+        true
+    }
+
+    fn wake_up(&mut self, node: usize) {
+        if self.nodes[&node].timers.is_some() {
+            self.fire_named_timer(node);
+        } else {
             let now = self.clock.now();
             self.act(node, |protocol| protocol.handle_timeout(now));
         }
-        true
     }
 
     /// Updates the wake-up time of a node after a call of its protocol or a freeze.
     fn note_wake(&mut self, node: usize) {
         let origin = self.clock.now() - Duration::from_micros(self.clock.micros());
         let held = self.node_mut(node);
-        let due = held.protocol.next_timeout().map(|due| due.duration_since(origin));
-        let wake = due.map(|due| (due.as_micros() as u64).max(held.frozen_until));
+        let due = match &held.timers {
+            Some(timers) => timers.next(),
+            None => held.protocol.next_timeout().map(|due| (due - origin).as_micros() as u64),
+        };
+        let wake = due.map(|due| due.max(held.frozen_until));
         let before = std::mem::replace(&mut held.wake, wake);
         if before != wake {
             before.map(|before| self.wakes.remove(&(before, node)));
