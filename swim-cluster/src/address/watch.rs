@@ -233,7 +233,7 @@ impl AddressWatch {
             Ok(Some(change)) => {
                 found.send(change).await;
                 (found.is_lost, awaited) = (false, None);
-                self.handle_return(found);
+                self.undo_loss_if_back(found);
                 if let Choice::Take(ip, chosen_by) = choice
                     && ip != before
                     && rule != Rule::Given
@@ -267,7 +267,7 @@ impl AddressWatch {
         found.is_lost = !is_local;
         if is_local {
             tracing::info!(target: LOG_TARGET, "this host has the address {ip} again");
-            self.handle_return(found);
+            self.undo_loss_if_back(found);
         } else if self.can_move() {
             tracing::warn!(
                 target: LOG_TARGET,
@@ -305,7 +305,7 @@ impl AddressWatch {
     }
 
     /// If the node is back at a lost address, all is as before the loss.
-    fn handle_return(&mut self, found: &mut Findings) {
+    fn undo_loss_if_back(&mut self, found: &mut Findings) {
         let (facts, ip) = (&mut self.facts, self.mover.watched().ip());
         if let Some(position) = facts.former.iter().position(|former| *former == ip) {
             facts.former.truncate(position);

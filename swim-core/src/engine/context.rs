@@ -170,7 +170,7 @@ impl<P: Profile> Context<P> {
     /// Returns true if the cluster is so small that all members are relays of each probe. All have
     /// then pinged a new suspect, so the tolerated pause counts from those pings.
     pub(crate) fn counts_from_first_ping(&self) -> bool {
-        self.checks_verdicts() && self.table.others() <= self.config.indirect_probes + 1
+        self.verifies_beyond_paper() && self.table.others() <= self.config.indirect_probes + 1
     }
 
     /// Returns true if this node gossips a suspicion only after a second failed probe.
@@ -180,7 +180,7 @@ impl<P: Profile> Context<P> {
 
     /// Returns true if this node probes a suspect once more when the suspicion has expired.
     pub(crate) fn needs_last_probe(&self) -> bool {
-        self.checks_verdicts() || self.probes_twice() || !self.config.tolerate_pause.is_zero()
+        self.verifies_beyond_paper() || self.probes_twice() || !self.config.tolerate_pause.is_zero()
     }
 
     /// Returns true if this node concludes from silence that it is isolated. Needs `Timers::Owned`.
@@ -194,8 +194,9 @@ impl<P: Profile> Context<P> {
         self.config.mechanisms.deaf_guard && self.table.others() >= MIN_OTHERS
     }
 
-    /// Returns true if this node reports a silent member only on its own evidence.
-    pub(crate) fn checks_verdicts(&self) -> bool {
+    /// Returns true if this node reports a silent member only on its own evidence. Otherwise it
+    /// accepts a gossiped death, as in the paper.
+    pub(crate) fn verifies_beyond_paper(&self) -> bool {
         self.config.timers == Timers::Owned && self.config.mechanisms.verify
     }
 

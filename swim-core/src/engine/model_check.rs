@@ -55,7 +55,7 @@ impl<P: Profile> Engine<P> {
         hash_text(&(&membership.reconnect, &membership.join, &membership.leave), to);
         hash_text(&(&membership.forced_leaves, &membership.name_conflicts), to);
         hash_text(&(&self.cx.budget, &self.anti_entropy, self.started), to);
-        if self.cx.checks_verdicts() {
+        if self.cx.verifies_beyond_paper() {
             detection.contacts.fingerprint(now).hash(to);
             detection.recent_pings.fingerprint(now).hash(to);
             detection.monitor_streams.fingerprint(now).hash(to);

@@ -107,7 +107,7 @@ impl Contacts {
     /// Blames a failed stream on an outage that has just ended, because the stream may have failed
     /// before anybody noticed the outage. `address` is the member that is back. `None` stands for
     /// this node, and so concerns all addresses: O(n).
-    pub(crate) fn handle_return(&mut self, address: Option<SocketAddr>, now: Instant) {
+    pub(crate) fn excuse_failed_streams(&mut self, address: Option<SocketAddr>, now: Instant) {
         let explain = |contact: &mut AddressContact| {
             if let Some(last) = &mut contact.last_stream {
                 // The outage explains a failure if no datagram has arrived since. Datagrams within
@@ -180,7 +180,7 @@ mod tests {
                 );
             }
             contacts.record_datagram(&address, now + Duration::from_secs(1));
-            contacts.handle_return(None, now + 2 * RETURN_TIME);
+            contacts.excuse_failed_streams(None, now + 2 * RETURN_TIME);
             contacts.forget_outage(&address);
             assert_eq!(contacts.of(&address, now).stream.is_some(), stays, "{in_outage:?}");
         }

@@ -189,8 +189,8 @@ impl NodeCore {
         if has_joined || event.kind == EventKind::Refuted {
             // An outage of that member has ended. `None` stands for this node itself.
             let other = (event.member.as_str() != self.env.own_name()).then_some(event.address);
-            self.guard.contacts.handle_return(other, self.env.now);
-            self.outbox.streams.handle_return(other);
+            self.guard.contacts.excuse_failed_streams(other, self.env.now);
+            self.outbox.streams.mark_outage(other);
         }
         let starts_or_ends_process =
             matches!(event.kind, EventKind::Joined | EventKind::Died | EventKind::Left)

@@ -20,13 +20,13 @@ impl NodeCore {
     /// one does not. Reading the system clock costs too much to call this for each probe.
     pub(super) fn check_for_sleep(&mut self) {
         if let Some(lasted) = self.wake_up.detect_sleep(&self.env) {
-            self.handle_return(Gap::Sleep, lasted);
+            self.handle_end_of_gap(Gap::Sleep, lasted);
         }
     }
 
     /// Informs the mechanisms of a gap that has just ended, so that they blame no member for it.
     #[cold]
-    pub(super) fn handle_return(&mut self, gap: Gap, lasted: Duration) {
+    pub(super) fn handle_end_of_gap(&mut self, gap: Gap, lasted: Duration) {
         let Self { env, joiner, outbox, view, wake_up, .. } = self;
         joiner.acceptance.recount_probes(env.now);
         match gap {
@@ -36,7 +36,7 @@ impl NodeCore {
                 wake_up.record_standstill(env, lasted);
                 view.isolation.record_standstill(lasted, env.now);
                 env.unlisted.prolong_wait(lasted, env.now);
-                outbox.streams.handle_return(None);
+                outbox.streams.mark_outage(None);
             }
             // No timer has run out, so no stream has failed and no wait was cut short.
             Gap::Sleep => {

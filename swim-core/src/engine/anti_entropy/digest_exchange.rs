@@ -285,7 +285,7 @@ impl<P: Profile> Engine<P> {
             self.incarnation_of(member).is_some_and(|known| known <= rumor.incarnation);
         let is_verdict = rumor.state == MemberState::Dead && is_current;
         let is_monitored =
-            self.cx.checks_verdicts() && self.state(member) == Some(MemberState::Suspect);
+            self.cx.verifies_beyond_paper() && self.state(member) == Some(MemberState::Suspect);
         if is_monitored {
             // The monitors of a suspect ping it already.
             if is_verdict {
@@ -293,7 +293,7 @@ impl<P: Profile> Engine<P> {
             }
         } else if !self.cx.budget.take_reported_probe() {
             self.cx.table.probe_soon(member);
-        } else if is_verdict && self.cx.checks_verdicts() {
+        } else if is_verdict && self.cx.verifies_beyond_paper() {
             // This checks the reported death with a probe of its own.
             self.suspector(out).handle_reported_death(now, rumor, origin.source.member);
         } else {

@@ -169,7 +169,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         let member = rumor.member;
         // These updates keep all transmissions: members must receive them whatever others gossip.
         let is_essential = member == self.cx.table.me
-            || (rumor.state == MemberState::Suspect && self.cx.checks_verdicts());
+            || (rumor.state == MemberState::Suspect && self.cx.verifies_beyond_paper());
         if !self.cx.config.mechanisms.feedback || is_essential {
             return;
         }

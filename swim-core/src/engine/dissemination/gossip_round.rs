@@ -134,7 +134,8 @@ impl<P: Profile> Engine<P> {
     fn round_targets(&mut self, now: Time) -> Sample {
         let (fanout, interval) = (self.cx.config.fanout, self.cx.config.probe_interval);
         let suspicions = &self.detection.suspicions;
-        if self.cx.checks_verdicts() && self.detection.contacts.suggests_mass_failure(now, interval)
+        if self.cx.verifies_beyond_paper()
+            && self.detection.contacts.suggests_mass_failure(now, interval)
         {
             let targets = self.cx.sample(fanout, |member| suspicions.get(member).is_none());
             if !targets.is_empty() {
@@ -152,7 +153,7 @@ impl<P: Profile> Engine<P> {
         let queue = &self.dissemination.queue;
         let has_other_work = queue.len() != 1 || self.user_events.has_waiting();
         let has_other_target = self.cx.table.others() >= 2;
-        if has_other_work || !self.cx.checks_verdicts() || !has_other_target {
+        if has_other_work || !self.cx.verifies_beyond_paper() || !has_other_target {
             return None;
         }
         let (priority, update) = queue.heap.at(0)?;

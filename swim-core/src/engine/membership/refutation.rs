@@ -29,7 +29,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         if rumor.incarnation < own {
             let is_gossiped_suspicion =
                 rumor.state == MemberState::Suspect && origin.reason == Reason::Rumor;
-            if is_gossiped_suspicion && self.cx.checks_verdicts() {
+            if is_gossiped_suspicion && self.cx.verifies_beyond_paper() {
                 self.handle_outdated_suspicion(now, origin);
             }
             return MergeOutcome::Outdated;

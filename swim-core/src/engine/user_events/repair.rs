@@ -193,7 +193,7 @@ impl<P: Profile> Engine<P> {
         let has_refuted = self
             .incarnation_of(member)
             .is_some_and(|it| it > accused && !has_restarted(accused, it));
-        if has_refuted && self.cx.table.is_live(member) && self.cx.checks_verdicts() {
+        if has_refuted && self.cx.table.is_live(member) && self.cx.verifies_beyond_paper() {
             self.compare_recent_events(now, Dest::Member(member), out);
         }
     }

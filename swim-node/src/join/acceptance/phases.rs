@@ -157,7 +157,7 @@ impl Acceptance {
 
     /// Handles the return of a suspected or dead member. Counts the probes anew if fewer than two
     /// thirds of `all` members were `alive`: this node may have been cut off with a group.
-    pub(crate) fn handle_return(&mut self, alive: usize, all: usize, now: Instant) {
+    pub(crate) fn handle_revived_member(&mut self, alive: usize, all: usize, now: Instant) {
         let has_lost_a_third = 3 * alive < 2 * all;
         if has_lost_a_third {
             self.recount_probes(now);

@@ -167,7 +167,7 @@ fn two_rejections_put_the_node_outside() {
 fn large_group_is_outside_after_its_absence() {
     let mut world = World::new(20);
     world.reject(1..16, TableFull);
-    world.node.handle_return(6, 21, world.now);
+    world.node.handle_revived_member(6, 21, world.now);
     world.run(12);
     assert!(world.node.is_outside());
 }

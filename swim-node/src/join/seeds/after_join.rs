@@ -98,7 +98,7 @@ impl SeedJoin {
             self.lookups.handle_loss(&mut self.random, now);
         } else if !is_alone && self.has_lost_all {
             self.has_lost_all = false;
-            self.lookups.handle_return(pause, &mut self.random, now);
+            self.lookups.handle_recovery(pause, &mut self.random, now);
         }
     }
 

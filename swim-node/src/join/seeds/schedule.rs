@@ -114,7 +114,7 @@ impl LookupSchedule {
 
     /// Moves the next lookup to a random time, because the lost members are back. That time is
     /// soon, except with multicast, where it is in the second half of the usual `pause`.
-    pub(super) fn handle_return(&mut self, pause: Duration, random: &mut Random, now: Instant) {
+    pub(super) fn handle_recovery(&mut self, pause: Duration, random: &mut Random, now: Instant) {
         let is_multicast = pause > LOOKUP_IN_CLUSTER;
         let shortest = if is_multicast { pause / 2 } else { LOOKUP_AFTER_JOIN };
         self.next = self.next.map(|_| now + random.delay(shortest));

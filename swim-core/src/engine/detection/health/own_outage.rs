@@ -37,7 +37,7 @@ impl OwnOutage {
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Handles the return of a suspect. If many members were silent with it, this node was the one
     /// that was cut off. That time is recorded, so that it does not count against other suspects.
-    pub(crate) fn handle_return(&mut self, now: Time, member: MemberIdx) {
+    pub(crate) fn detect_own_outage(&mut self, now: Time, member: MemberIdx) {
         let listened = self.listening_time(now);
         let config = &self.cx.config;
         let suspects = &self.detection.suspicions.suspects;

@@ -95,7 +95,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     fn weigh_failure(&mut self, now: Time, probe: &Probe) -> Accusers {
         let expects_nacks = self.cx.config.indirect_probes > 0 && self.cx.config.mechanisms.nack;
         if expects_nacks && !self.is_connected(probe) && self.cx.detects_isolation() {
-            if self.cx.checks_verdicts() {
+            if self.cx.verifies_beyond_paper() {
                 self.detection.receive_clock.stop(now, probe.pings.first());
             }
             if self.has_received_nothing(probe) {

@@ -25,7 +25,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// the caller must start a whole probe instead, as in a small cluster or without a monitor.
     #[must_use]
     pub(crate) fn start_inquiry(&mut self, now: Time, member: MemberIdx) -> bool {
-        if self.can_all_probe() || !self.cx.checks_verdicts() || self.membership.leave.is_some() {
+        if self.can_all_probe()
+            || !self.cx.verifies_beyond_paper()
+            || self.membership.leave.is_some()
+        {
             return false;
         }
         let relays = self.pick_monitors(now, member);

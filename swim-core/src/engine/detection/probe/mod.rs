@@ -233,7 +233,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// a slow member, so it is done only if a verdict may follow, or datagrams may get lost.
     fn repeats_pings(&self, member: MemberIdx, relays: &[MemberIdx], shows_crash: bool) -> bool {
         let is_expired = self.detection.suspicions.is_expired(member);
-        let may_be_last = shows_crash || is_expired || !self.cx.checks_verdicts();
+        let may_be_last = shows_crash || is_expired || !self.cx.verifies_beyond_paper();
         let needs_streams = relays.iter().chain([&member]).any(|&it| self.only_streams_reach(it));
         let may_lose_datagrams = needs_streams || self.detection.path_health.has_lost_pings();
         self.cx.config.mechanisms.repeated_pings && (may_be_last || may_lose_datagrams)
@@ -242,7 +242,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Picks Alive members as relays. Up to half of them, rounded up, are members whose paths have
     /// lately worked, and the others are random. Degraded ones are the last random choice.
     fn pick_relays(&mut self, now: Time, target: MemberIdx, shows_crash: bool) -> Sample {
-        let checks_verdicts = self.cx.checks_verdicts();
+        let verifies = self.cx.verifies_beyond_paper();
         let Context { table, rng, config, .. } = self.cx;
         let wanted = config.indirect_probes;
         let live = table.ring.members();
@@ -253,7 +253,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         };
         let mut relays = Sample::new();
         for relay in self.detection.contacts.preferred_relays(now, config.probe_interval) {
-            if !checks_verdicts || relays.len() == wanted.div_ceil(2) {
+            if !verifies || relays.len() == wanted.div_ceil(2) {
                 break;
             }
             if relay != table.me && is_alive(relay) && !relays.contains(&relay) {
@@ -263,7 +263,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         // More relays are asked while many are silent. The same holds if the target seems to have
         // crashed, because no later probe corrects that verdict.
         let lacks_relays =
-            checks_verdicts && self.detection.contacts.lacks_relays(now, config.probe_interval);
+            verifies && self.detection.contacts.lacks_relays(now, config.probe_interval);
         let needs_more = wanted > 0 && (shows_crash || lacks_relays);
         let wanted = if needs_more { MAX_RELAYS } else { wanted };
         // Relays are usually neighbours. If more are needed, the neighbours may have failed too.

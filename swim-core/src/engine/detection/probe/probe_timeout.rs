@@ -20,7 +20,7 @@ const RELAY_DELAY: u32 = 4;
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Returns true if this node has no reason yet to think that a member has failed.
     fn is_routine(&self, member: MemberIdx) -> bool {
-        self.cx.checks_verdicts()
+        self.cx.verifies_beyond_paper()
             && self.cx.table.state(member) == Some(MemberState::Alive)
             && !self.detection.suspicions.reports.contains_key(&member)
     }

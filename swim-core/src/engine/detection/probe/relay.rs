@@ -107,7 +107,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     ) {
         let back = Dest::Address(source.address);
         let me = self.cx.table.me;
-        let inquiry = if self.cx.checks_verdicts() { Seq::inquired(seq) } else { None };
+        let inquiry = if self.cx.verifies_beyond_paper() { Seq::inquired(seq) } else { None };
         // An inquiry marks its sequence number, and a nack with that mark reports a failed ping.
         // A nack that is sent before any ping must therefore have no mark.
         let unmarked_seq = inquiry.unwrap_or(seq);
@@ -123,7 +123,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         // The asker may have missed a refutation of the target.
         let is_gossiped_suspect =
             self.detection.suspicions.get(target).is_some_and(|it| it.silence().is_some());
-        if inquiry.is_some() || (is_gossiped_suspect && self.cx.checks_verdicts()) {
+        if inquiry.is_some() || (is_gossiped_suspect && self.cx.verifies_beyond_paper()) {
             self.send_target_record(source, target);
         }
         let has_left = self.cx.table.state(target) == Some(MemberState::Left);

@@ -74,7 +74,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let is_live_peer = member != self.cx.table.me && self.cx.table.is_live(member);
         if self.cx.table.state(member) == Some(MemberState::Dead) {
             crashed.insert(member);
-        } else if is_live_peer && self.cx.checks_verdicts() && !crashed.contains(&member) {
+        } else if is_live_peer && self.cx.verifies_beyond_paper() && !crashed.contains(&member) {
             crashed.insert(member);
             self.detection.crashes.record_refusal(member);
             self.schedule_check(now, member, incarnation, by);
@@ -183,7 +183,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// May send a returning member its record as dead, so call it before that record changes. The
     /// member may have refuted only the suspicion, and a leader must learn that it was replaced.
     pub(crate) fn report_former_death(&mut self, member: MemberIdx) {
-        if !self.cx.checks_verdicts() {
+        if !self.cx.verifies_beyond_paper() {
             return;
         }
         // While the death is still gossiped, few members may have it, so each of them sends it.

@@ -296,7 +296,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             return;
         }
         self.cx.stats.refuted += 1;
-        self.handle_return(now, member);
+        self.detect_own_outage(now, member);
         let was_local = self.detection.suspicions.is_local(member);
         self.detection.suspicions.end(member, &mut self.cx.deadlines);
         let cause = Cause { by: Some(self.cx.table.me), reason: Reason::FirstHand };
@@ -316,7 +316,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let Some(alive) = self.detection.suspicions.confirmed_alive.get_mut(&member) else {
             return;
         };
-        if now >= alive.refutation_due && self.cx.checks_verdicts() {
+        if now >= alive.refutation_due && self.cx.verifies_beyond_paper() {
             alive.refutation_due = now + self.cx.config.probe_interval;
             let incarnation = alive.incarnation;
             self.send_suspicion(member, incarnation);

@@ -96,8 +96,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// 1999).
     pub(super) fn arm_first_reprobe(&mut self, now: Time, member: MemberIdx, role: Role) {
         let delay = match role {
-            Role::Follower if self.cx.checks_verdicts() => Duration::ZERO,
-            Role::Finder if self.cx.checks_verdicts() => self.cx.config.probe_interval,
+            Role::Follower if self.cx.verifies_beyond_paper() => Duration::ZERO,
+            Role::Finder if self.cx.verifies_beyond_paper() => self.cx.config.probe_interval,
             Role::Follower if self.cx.config.mechanisms.verify => {
                 let share = formulas::feedback_share(self.cx.rng.unit(), self.cx.table.n());
                 self.cx.suspicion_min().mul_f64(LAST_CONFIRMATION * share)
@@ -125,14 +125,14 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let lacks_confirmations =
             suspicion.confirmations.accusers.len() <= self.cx.config.confirmations as usize;
         let is_local = suspicion.silence().is_none();
-        if is_local || self.cx.checks_verdicts() {
+        if is_local || self.cx.verifies_beyond_paper() {
             let interval = self.cx.config.probe_interval;
             self.suspector().reprobe_after(now, member, interval);
         }
         if is_local || self.detection.crashes.needs_reprobe(now, member) {
             return !self.detection.probes.is_open(member);
         }
-        if self.cx.checks_verdicts() {
+        if self.cx.verifies_beyond_paper() {
             self.monitor_suspect(now, member);
         }
         // If the caller keeps the timers, nobody monitors a suspect. Followers probe to confirm.
@@ -151,7 +151,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Some(suspicion) = self.detection.suspicions.get(member) else { return };
         let is_direct = self.cx.table.lives_at(member, source.address);
         let answers_suspicion = seq >= suspicion.first_seq;
-        let accepts_late_acks = self.cx.checks_verdicts() || self.cx.probes_twice();
+        let accepts_late_acks = self.cx.verifies_beyond_paper() || self.cx.probes_twice();
         if !accepts_late_acks || !(is_direct || answers_suspicion) {
             return;
         }
