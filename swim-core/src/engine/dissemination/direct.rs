@@ -2,7 +2,7 @@
 
 use super::Gossiper;
 use super::broadcast_queue::Urgency;
-use super::piggyback::Room;
+use super::room::Room;
 use crate::config::Timers;
 use crate::engine::message::{Dest, MemberIdx, Message, Outgoing, Removal, Rumor, Source};
 use crate::engine::output::{Output, Profile};

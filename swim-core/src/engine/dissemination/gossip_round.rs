@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::Gossiper;
-use super::piggyback::Room;
+use super::room::Room;
 use crate::engine::Engine;
 use crate::engine::membership::sample::Sample;
 use crate::engine::message::{Dest, MemberIdx, Message};

@@ -11,13 +11,14 @@ pub(crate) mod burst;
 pub(crate) mod direct;
 pub(crate) mod gossip_round;
 pub(crate) mod piggyback;
+pub(crate) mod room;
 
 use broadcast_queue::BroadcastQueue;
 use burst::Burst;
 
 use super::context::Context;
 use super::detection::probe::stream_fallback::StreamFallback;
-use super::detection::suspicion::Suspicions;
+use super::detection::suspicion::state::Suspicions;
 use super::membership::Membership;
 use super::message::Rumor;
 use super::output::Profile;

@@ -3,8 +3,9 @@
 
 use super::Gossiper;
 use super::broadcast_queue::{SENT, UpdateEntry};
-use crate::config::{Config, Timers};
-use crate::engine::detection::suspicion::Suspicions;
+use super::room::Room;
+use crate::engine::Engine;
+use crate::engine::detection::suspicion::state::Suspicions;
 use crate::engine::membership::absence::question;
 use crate::engine::membership::force_leave::ForcedLeaves;
 use crate::engine::membership::table::{NOT_QUEUED, Table};
@@ -12,41 +13,6 @@ use crate::engine::message::{Accusers, Dest, MemberIdx, Message, Removal, Rumor}
 use crate::engine::output::{Output, Profile};
 use crate::member::MemberState;
 use crate::wire_size;
-
-/// Room for updates in one datagram.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Room {
-    /// Bytes that are left.
-    pub(crate) bytes: usize,
-    /// The part of `bytes` that is kept for other gossip. The first update may use it.
-    reserved: usize,
-    /// True if the message can carry accusers and ages. Suspicions of other members need them.
-    pub(crate) evidence: bool,
-}
-
-/// Divisor of a datagram's size: updates leave a quarter of it to other gossip that waits.
-const SHARE: usize = 4;
-
-impl Room {
-    /// The room beside `used` bytes of a datagram, for updates with their evidence.
-    #[inline]
-    pub(crate) fn new(config: &Config, used: usize) -> Self {
-        let bytes = config.datagram_budget.saturating_sub(config.envelope + used);
-        Self { bytes, reserved: 0, evidence: true }
-    }
-
-    /// The same room, with a part reserved for other gossip.
-    pub(crate) fn shared(self) -> Self {
-        Self { reserved: self.bytes / SHARE, ..self }
-    }
-
-    /// The room that is left beside `used` more bytes.
-    #[inline]
-    fn without(self, used: usize) -> Self {
-        let bytes = self.bytes.saturating_sub(used);
-        Self { bytes, reserved: self.reserved.min(bytes / SHARE), ..self }
-    }
-}
 
 /// The result of filling a datagram.
 #[derive(Debug, Clone, Copy)]
@@ -64,50 +30,43 @@ pub(crate) const MISFITS: usize = 4;
 /// Maximum queued updates that are tried all at once.
 const SHORT_QUEUE: usize = 64;
 
-/// The update that other members receive about `member`. It differs from the record in three cases:
-///
-/// - A suspicion that is only local, or has no accuser, is sent as Alive.
-/// - A gossiped crash is sent as Dead as soon as the member's host has refused this node too.
-/// - An Alive member that this node has not confirmed since its absence is sent as a [`question`].
-#[inline(always)]
-pub(crate) fn rumor_about<P: Profile>(
-    member: MemberIdx,
-    table: &Table<P>,
-    suspicions: &Suspicions,
-    forced_leaves: &ForcedLeaves,
-) -> Rumor {
-    let (mut state, incarnation) = match table.get(member) {
-        Some(record) => (record.state(), record.incarnation),
-        None => (MemberState::Dead, 0),
-    };
-    if state == MemberState::Suspect
-        && (suspicions.is_local(member) || suspicions.has_no_accuser(member))
-    {
-        state = MemberState::Alive;
-    }
-    if suspicions.has_confirmed_report(member) {
-        state = MemberState::Dead;
-    }
-    if state == MemberState::Alive && table.is_unconfirmed(member) {
-        return question(member);
-    }
-    // A death that names its own subject as the accuser marks a crash.
-    let (removal, accusers) = match state {
-        MemberState::Suspect => (Removal::No, suspicions.accusers_of(member)),
-        MemberState::Left => forced_leaves.removal_and_accusers(member),
-        MemberState::Dead if suspicions.crashed.contains(&member) => {
-            (Removal::No, Accusers::one(member, 0))
+impl<P: Profile> Engine<P> {
+    /// Adds waiting gossip to a ping. If the member is not Alive here, the first update is its own
+    /// record, so that it can refute it (Lifeguard, section 4.3). Returns true if it sent updates.
+    pub(crate) fn gossip_with_ping<O: Output<P>>(
+        &mut self,
+        member: MemberIdx,
+        out: &mut O,
+    ) -> bool {
+        // A period sends at most `fanout` messages, and the ping is one of them.
+        let messages_left = self.cx.config.fanout.saturating_sub(1);
+        if messages_left == 0 {
+            return false;
         }
-        MemberState::Alive | MemberState::Dead => (Removal::No, Accusers::default()),
-    };
-    Rumor {
-        member,
-        state,
-        incarnation,
-        age: Some(0),
-        with_profile: state == MemberState::Alive,
-        accusers,
-        removal,
+        self.user_events.clear_batch();
+        if !self.has_gossip() && self.cx.table.state(member) == Some(MemberState::Alive) {
+            return false;
+        }
+        // Updates take one message, and user events another. The evidence (the ages and accusers
+        // of the updates) is sent only if a further message is left.
+        let event_messages = usize::from(self.user_events.has_waiting());
+        let evidence = messages_left > 1 + event_messages;
+        let mut accusation = self.gossiper(out).accusation_of(member);
+        if let Some(rumor) = &mut accusation
+            && !evidence
+        {
+            // The suspect can refute it without the names of its accusers.
+            rumor.accusers = Accusers::default();
+        }
+        let to = Dest::Member(member);
+        let mut room = self.room_beside(wire_size::PROBE);
+        room.evidence = evidence;
+        let filled = self.gossiper(out).piggyback(accusation, room, to);
+        let has_message_for_events = messages_left > 1 || filled.updates == 0;
+        if has_message_for_events {
+            self.gossip_events(to, filled.bytes_left, out);
+        }
+        filled.updates > 0
     }
 }
 
@@ -151,21 +110,6 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         filled
     }
 
-    /// Sends `count` datagrams of updates to a member. Returns the bytes left free in the last one.
-    ///
-    /// Updates return to the queue only at the end, so that none is sent twice. A refutation would
-    /// otherwise return to the front, and spend all its transmissions on a few members.
-    pub(crate) fn send_datagrams(&mut self, to: MemberIdx, count: usize, room: Room) -> usize {
-        let mut bytes_left = room.bytes;
-        for _ in 0..count {
-            self.dissemination.rumors.clear();
-            bytes_left = self.take_next(None, usize::MAX, room).bytes_left;
-            self.send_rumors(Dest::Member(to));
-        }
-        self.requeue_taken();
-        bytes_left
-    }
-
     /// Moves the next updates from the queue into the buffer, until that has `max` or is full. The
     /// buffer already has `first`. Updates at their retransmit limit are dropped, and so are those
     /// that fit no datagram. Call [`requeue_taken`](Self::requeue_taken) afterwards for the others.
@@ -204,6 +148,30 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         while let Some((priority, entry)) = self.dissemination.queue.taken.pop() {
             self.requeue(priority, entry);
         }
+    }
+
+    /// Sends the updates in the buffer, at most `max_piggyback` in one message.
+    pub(crate) fn send_rumors(&mut self, to: Dest<P::Address>) {
+        let rumors = std::mem::take(&mut self.dissemination.rumors);
+        for part in rumors.chunks(self.cx.config.max_piggyback) {
+            self.send_by_working_path(to, Message::Gossip(part));
+        }
+        self.dissemination.rumors = rumors;
+    }
+
+    /// Sends `count` datagrams of updates to a member. Returns the bytes left free in the last one.
+    ///
+    /// Updates return to the queue only at the end, so that none is sent twice. A refutation would
+    /// otherwise return to the front, and spend all its transmissions on a few members.
+    pub(crate) fn send_datagrams(&mut self, to: MemberIdx, count: usize, room: Room) -> usize {
+        let mut bytes_left = room.bytes;
+        for _ in 0..count {
+            self.dissemination.rumors.clear();
+            bytes_left = self.take_next(None, usize::MAX, room).bytes_left;
+            self.send_rumors(Dest::Member(to));
+        }
+        self.requeue_taken();
+        bytes_left
     }
 
     /// Adds all queued updates to the empty buffer and counts them as sent. That is four times as
@@ -255,73 +223,6 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         }
     }
 
-    /// Returns true if an update fits into a datagram of its own. The caller drops an update that
-    /// does not fit, because it would stay at the front of the queue forever. Anti-entropy sends it
-    /// by stream.
-    fn fits_alone(&self, rumor: &Rumor) -> bool {
-        wire_size::GOSSIP + self.rumor_len(rumor) <= Room::new(&self.cx.config, 0).bytes
-    }
-
-    /// Returns how many of the first updates fit into a datagram of their own.
-    pub(crate) fn count_fitting(&self, rumors: &[Rumor]) -> usize {
-        let room = Room::new(&self.cx.config, wire_size::GOSSIP);
-        let mut len = 0;
-        let overflows = |rumor| {
-            len += self.rumor_len(rumor);
-            len > room.bytes
-        };
-        rumors.iter().position(overflows).unwrap_or(rumors.len())
-    }
-
-    /// Returns a leave with the member's profile, if the leave has cut the gossip of that profile
-    /// short. It goes before the bare leave, so both must fit into a datagram.
-    ///
-    /// The bare leave is still needed: a node whose program rejects the profile drops the whole
-    /// update, and would see a failure. An Alive would not do either, because it can add a member.
-    #[inline]
-    pub(super) fn whole_leave(&self, bare: &Rumor, entry: &UpdateEntry) -> Option<Rumor> {
-        let is_leave = bare.state == MemberState::Left && bare.removed() == Removal::No;
-        if !is_leave || !entry.owes_profile || self.cx.config.timers == Timers::Named {
-            return None;
-        }
-        let whole = Rumor { with_profile: true, ..*bare };
-        let len = 2 * wire_size::GOSSIP + self.rumor_len(&whole) + self.rumor_len(bare);
-        (len <= Room::new(&self.cx.config, 0).bytes).then_some(whole)
-    }
-
-    /// Like [`put`](Self::put) for the update of a queue's entry, after its whole leave, if any.
-    #[inline(always)]
-    fn put_queued(&mut self, rumor: &Rumor, entry: &UpdateEntry, room: &mut Room) -> bool {
-        if let Some(whole) = self.whole_leave(rumor, entry) {
-            if !self.put(&whole, room) {
-                return false;
-            }
-            // Other gossip must not keep the bare leave out of every datagram.
-            room.reserved = 0;
-        }
-        self.put(rumor, room)
-    }
-
-    /// Adds an update to the buffer, and takes its bytes from `room`. Returns false if there is no
-    /// room for it, or if it needs its accusers and the datagram cannot carry them.
-    #[inline(always)]
-    pub(crate) fn put(&mut self, rumor: &Rumor, room: &mut Room) -> bool {
-        let rumors = &self.dissemination.rumors;
-        let mut len = self.rumor_len(rumor);
-        if rumors.len().is_multiple_of(self.cx.config.max_piggyback) {
-            // This update starts a further message, which needs a header.
-            len += wire_size::GOSSIP;
-        }
-        let reserved = if rumors.is_empty() { 0 } else { room.reserved };
-        if len + reserved > room.bytes || (!room.evidence && self.needs_evidence(rumor)) {
-            return false;
-        }
-        room.bytes -= len;
-        let age = if room.evidence { rumor.age } else { None };
-        self.dissemination.rumors.push(Rumor { age, ..*rumor });
-        true
-    }
-
     /// The age of an update in gossip rounds, including those that it waited here.
     fn current_age(&self, entry: &UpdateEntry) -> u8 {
         let waited = self.dissemination.queue.round.wrapping_sub(entry.since);
@@ -337,37 +238,51 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
             ..rumor_about(member, &self.cx.table, self.suspicions, forced_leaves)
         }
     }
+}
 
-    /// Returns true if an update is a suspicion with accusers other than this node. If the accusers
-    /// were left out, receivers would take this node for the accuser.
-    fn needs_evidence(&self, rumor: &Rumor) -> bool {
-        rumor.state == MemberState::Suspect
-            && rumor.accusers.iter().any(|(accuser, _)| accuser != self.cx.table.me)
+/// The update that other members receive about `member`. It differs from the record in three cases:
+///
+/// - A suspicion that is only local, or has no accuser, is sent as Alive.
+/// - A gossiped crash is sent as Dead as soon as the member's host has refused this node too.
+/// - An Alive member that this node has not confirmed since its absence is sent as a [`question`].
+#[inline(always)]
+pub(crate) fn rumor_about<P: Profile>(
+    member: MemberIdx,
+    table: &Table<P>,
+    suspicions: &Suspicions,
+    forced_leaves: &ForcedLeaves,
+) -> Rumor {
+    let (mut state, incarnation) = match table.get(member) {
+        Some(record) => (record.state(), record.incarnation),
+        None => (MemberState::Dead, 0),
+    };
+    if state == MemberState::Suspect
+        && (suspicions.is_local(member) || suspicions.has_no_accuser(member))
+    {
+        state = MemberState::Alive;
     }
-
-    /// The most bytes that an update takes on the wire, evidence included.
-    #[inline(always)]
-    fn rumor_len(&self, rumor: &Rumor) -> usize {
-        let name_len = |member| self.cx.table.profile(member).wire_len(false);
-        let subject = self.cx.table.profile(rumor.member).wire_len(rumor.with_profile);
-        let mut evidence = 0;
-        if rumor.removed() == Removal::No {
-            for (accuser, health) in rumor.accusers.iter() {
-                evidence += wire_size::accusation(name_len(accuser), health);
-            }
-        } else {
-            let by = rumor.accusers.iter().next();
-            evidence = wire_size::removal(by.map_or(0, |(by, _)| name_len(by)));
-        }
-        wire_size::record(rumor.incarnation) + subject + evidence
+    if suspicions.has_confirmed_report(member) {
+        state = MemberState::Dead;
     }
-
-    /// Sends the updates in the buffer, at most `max_piggyback` in one message.
-    pub(crate) fn send_rumors(&mut self, to: Dest<P::Address>) {
-        let rumors = std::mem::take(&mut self.dissemination.rumors);
-        for part in rumors.chunks(self.cx.config.max_piggyback) {
-            self.send_by_working_path(to, Message::Gossip(part));
+    if state == MemberState::Alive && table.is_unconfirmed(member) {
+        return question(member);
+    }
+    // A death that names its own subject as the accuser marks a crash.
+    let (removal, accusers) = match state {
+        MemberState::Suspect => (Removal::No, suspicions.accusers_of(member)),
+        MemberState::Left => forced_leaves.removal_and_accusers(member),
+        MemberState::Dead if suspicions.crashed.contains(&member) => {
+            (Removal::No, Accusers::one(member, 0))
         }
-        self.dissemination.rumors = rumors;
+        MemberState::Alive | MemberState::Dead => (Removal::No, Accusers::default()),
+    };
+    Rumor {
+        member,
+        state,
+        incarnation,
+        age: Some(0),
+        with_profile: state == MemberState::Alive,
+        accusers,
+        removal,
     }
 }

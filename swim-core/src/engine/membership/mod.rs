@@ -1,6 +1,7 @@
 //! Membership: this node's record of each member, and everything that changes a record.
 
 pub(crate) mod absence;
+mod corrections;
 pub(crate) mod force_leave;
 pub(crate) mod incarnation;
 pub(crate) mod incarnation_limit;
@@ -10,6 +11,7 @@ pub(crate) mod local_profile;
 pub(crate) mod merge;
 pub(crate) mod name_conflict;
 pub(crate) mod neighbours;
+mod precedence;
 pub(crate) mod probe_order;
 pub(crate) mod probe_schedule;
 pub(crate) mod reconnect;

@@ -58,6 +58,21 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         MergeOutcome::Changed
     }
 
+    /// Raises this node's incarnation. The source of the report receives it at once, other members
+    /// by gossip.
+    pub(crate) fn refute(
+        &mut self,
+        now: Time,
+        incarnation: Incarnation,
+        origin: &UpdateOrigin<P::Address>,
+        cause: Cause,
+    ) {
+        let me = self.cx.table.me;
+        self.membership.last_refutation = now;
+        self.records().record(me, MemberState::Alive, incarnation, cause);
+        self.gossiper().answer_and_announce(now, &origin.source);
+    }
+
     /// Handles a suspicion that this node has refuted already. Usually the sender has missed that
     /// refutation, and gets it again.
     ///
@@ -72,20 +87,5 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         } else if self.cx.budget.take_repeated_refutation() {
             self.gossiper().send_own_record_back(&origin.source);
         }
-    }
-
-    /// Raises this node's incarnation. The source of the report receives it at once, other members
-    /// by gossip.
-    pub(crate) fn refute(
-        &mut self,
-        now: Time,
-        incarnation: Incarnation,
-        origin: &UpdateOrigin<P::Address>,
-        cause: Cause,
-    ) {
-        let me = self.cx.table.me;
-        self.membership.last_refutation = now;
-        self.records().record(me, MemberState::Alive, incarnation, cause);
-        self.gossiper().answer_and_announce(now, &origin.source);
     }
 }

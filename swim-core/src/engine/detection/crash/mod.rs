@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use super::Prober;
 use super::probe::probe_state::Probe;
-use crate::engine::dissemination::piggyback::Room;
+use crate::engine::dissemination::room::Room;
 use crate::engine::message::{Dest, MemberIdx, Message};
 use crate::engine::output::{Output, Profile};
 use crate::member::MemberState;

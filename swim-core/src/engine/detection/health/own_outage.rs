@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crate::engine::detection::Suspector;
-use crate::engine::detection::suspicion::Suspicion;
+use crate::engine::detection::suspicion::state::Suspicion;
 use crate::engine::message::MemberIdx;
 use crate::engine::output::{Output, Profile};
 use crate::time::Time;

@@ -1,9 +1,10 @@
-//! The way in which a member has answered a ping, for a caller that judges the paths to members.
+//! The evidence in an ack about the path to its member, for this node and for its caller.
 
-use super::probe_state::Probe;
+use super::probe_state::{Probe, ProbePhase};
 use crate::engine::detection::Prober;
 use crate::engine::message::{MemberIdx, Source};
 use crate::engine::output::{Output, Profile};
+use crate::time::Time;
 
 /// The evidence in an ack about the path to its member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +44,33 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let is_for_another = self.detection.relays.by_seq(seq).is_some();
         if !is_for_another && self.cx.table.lives_at(member, source.address) {
             self.detection.last_answer = Some((member, ProbeAnswer::Late));
+        }
+    }
+
+    /// Records what the ack that has closed a probe shows: which path reaches the member, that it
+    /// has not crashed, and how healthy this node and its network are.
+    #[inline]
+    pub(super) fn learn_from_ack(
+        &mut self,
+        now: Time,
+        source: &Source<P::Address>,
+        probe: &Probe,
+        seq: u64,
+    ) {
+        let by_stream = seq == probe.stream_seq();
+        self.record_answer(now, source, probe, by_stream);
+        self.note_answer(source, probe, seq);
+        self.detection.crashes.record_answer(probe);
+        if self.detection.local_health.score() > 0 {
+            self.recover_health(now, probe);
+        }
+        let directly = !matches!(probe.phase, ProbePhase::Indirect { .. }) && !by_stream;
+        self.detection.path_health.record_answer(now, directly);
+        // The first ping or its ack was lost if a later ping or a relay got the answer first.
+        let answers_later_ping = seq != probe.seq;
+        let is_relayed = !directly && !self.cx.table.lives_at(probe.member, source.address);
+        if answers_later_ping || is_relayed {
+            self.detection.path_health.record_lost_ping();
         }
     }
 }

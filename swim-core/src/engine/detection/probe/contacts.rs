@@ -1,11 +1,16 @@
-//! Recent contacts: which members reach this node, and which relays reach members that it does not.
-//!
-//! Random relays are right for a single failure. They fail when most members are gone, or when only
-//! a few members bridge two groups.
+//! The choice of relays, by recent contacts: which members reach this node, and which relays reach
+//! members that it does not. Random relays are right for a single failure. They fail when most
+//! members are gone, or when only a few members bridge two groups.
 
 use std::time::Duration;
 
+use crate::config::MAX_RELAYS;
+use crate::engine::context::Context;
+use crate::engine::detection::Prober;
+use crate::engine::membership::sample::Sample;
 use crate::engine::message::MemberIdx;
+use crate::engine::output::{Output, Profile};
+use crate::member::MemberState;
 use crate::time::Time;
 
 /// Number of members that are remembered as senders. An idle node receives two messages a period.
@@ -138,6 +143,62 @@ impl Contacts {
         visit("recent senders", self.senders.iter().flatten().count(), SENDERS);
         visit("useful relays", self.useful_relays.iter().flatten().count(), USEFUL_RELAYS);
         visit("silent relays", self.silent_relays.iter().flatten().count(), MANY_SILENT);
+    }
+}
+
+impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
+    /// Returns true if a member that has not answered directly must be pinged through relays.
+    pub(super) fn needs_relays(&self, now: Time, member: MemberIdx) -> bool {
+        let is_confirmed_crash = self.detection.suspicions.has_confirmed_report(member);
+        if !is_confirmed_crash {
+            return true;
+        }
+        // Another member has reported the crash, and the host has refused this node too. The
+        // reporter has asked relays already. They are asked again only if some of them have
+        // recently reached members that this node did not.
+        let interval = self.cx.config.probe_interval;
+        self.detection.contacts.useful_relays(now, interval).next().is_some()
+    }
+
+    /// Picks Alive members as relays. Up to half of them, rounded up, are members whose paths have
+    /// lately worked, and the others are random. Degraded ones are the last random choice.
+    pub(super) fn pick_relays(
+        &mut self,
+        now: Time,
+        target: MemberIdx,
+        shows_crash: bool,
+    ) -> Sample {
+        let verifies = self.cx.verifies_beyond_paper();
+        let Context { table, rng, config, .. } = self.cx;
+        let wanted = config.indirect_probes;
+        let live = table.ring.members();
+        let is_alive = |relay| {
+            // A new process at a crashed target's address would connect to itself, to no avail.
+            let is_successor = || shows_crash && table.address(relay) == table.address(target);
+            relay != target && table.state(relay) == Some(MemberState::Alive) && !is_successor()
+        };
+        let mut relays = Sample::new();
+        for relay in self.detection.contacts.preferred_relays(now, config.probe_interval) {
+            if !verifies || relays.len() == wanted.div_ceil(2) {
+                break;
+            }
+            if relay != table.me && is_alive(relay) && !relays.contains(&relay) {
+                relays.push(relay);
+            }
+        }
+        // More relays are asked while many are silent. The same holds if the target seems to have
+        // crashed, because no later probe corrects that verdict.
+        let lacks_relays =
+            verifies && self.detection.contacts.lacks_relays(now, config.probe_interval);
+        let needs_more = wanted > 0 && (shows_crash || lacks_relays);
+        let wanted = if needs_more { MAX_RELAYS } else { wanted };
+        // Relays are usually neighbours. If more are needed, the neighbours may have failed too.
+        let candidates = if needs_more { live } else { table.nearest() };
+        relays.fill(wanted, candidates, rng, |relay| is_alive(relay) && !table.is_degraded(relay));
+        if relays.len() < wanted {
+            relays.fill(wanted, live, rng, is_alive);
+        }
+        relays
     }
 }
 

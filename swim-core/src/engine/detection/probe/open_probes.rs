@@ -5,11 +5,16 @@ use std::ops::{Index, IndexMut};
 
 use hashbrown::HashTable;
 
-use super::probe_state::{Probe, SEQS, is_stream_seq};
+use super::probe_state::{Pings, Probe, ProbePhase, SEQS, StreamPing, is_stream_seq};
 use super::rtt::{LateAcks, Rtt};
+use crate::engine::context::LEAST_DELAY;
+use crate::engine::detection::Prober;
+use crate::engine::membership::table::Probed;
 use crate::engine::message::MemberIdx;
-use crate::engine::timers::Deadlines;
+use crate::engine::output::{Output, Profile};
+use crate::engine::timers::{Deadlines, Timer, TimerKey};
 use crate::hash::mix;
+use crate::time::Time;
 
 /// Number of sequence numbers for which a late ack counts. They last for up to two minutes, and
 /// are few among those that a node can start with.
@@ -152,6 +157,49 @@ impl IndexMut<usize> for Probes {
     #[inline]
     fn index_mut(&mut self, place: usize) -> &mut Probe {
         &mut self.open[place]
+    }
+}
+
+impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
+    /// Opens a probe with the timer of its direct phase, and returns its place.
+    pub(super) fn open_timed_probe(&mut self, now: Time, member: MemberIdx) -> usize {
+        let ping_timeout = self.ping_timeout(member);
+        let direct_timeout = self.direct_timeout(member, ping_timeout);
+        let ends = now + direct_timeout.max(LEAST_DELAY);
+        self.out.timer_set(&self.cx.table.profiles, Timer::Probe(member), ends);
+        // The end of the phase is only reported so far. Most members answer the first ping, so if
+        // there is time for a second ping, only its timer is armed. `ping_again` then arms the end.
+        let timer = match ping_timeout < direct_timeout {
+            true => self.cx.arm(Timer::PingAgain(member), now, ping_timeout, self.out),
+            false => self.cx.deadlines.arm(Timer::Probe(member), ends),
+        };
+        self.open_probe(member, now, ends, timer)
+    }
+
+    /// Opens a probe in its direct phase, marks the member as probed, and returns the place. The
+    /// caller has armed `timer`, and sends the ping.
+    pub(super) fn open_probe(
+        &mut self,
+        member: MemberIdx,
+        now: Time,
+        ends: Time,
+        timer: TimerKey,
+    ) -> usize {
+        self.cx.stats.probes += 1;
+        if let Some(record) = self.cx.table.get_mut(member) {
+            record.probed = record.probed.max(Probed::Yes);
+        }
+        let seq = self.detection.probes.next_seqs();
+        self.detection.probes.open(Probe {
+            member,
+            seq,
+            pings: Pings::new(now),
+            stream: StreamPing::default(),
+            messages_before: self.detection.receive_clock.messages(),
+            phase: ProbePhase::Direct,
+            ends,
+            timer,
+        })
     }
 }
 

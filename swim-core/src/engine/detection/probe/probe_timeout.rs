@@ -1,16 +1,21 @@
-//! Timeouts of each phase of a probe: learned from round trips, scaled by local health.
+//! Timeouts of each phase of a probe, and the pings that are repeated within them. The timeouts are
+//! learned from round trips, and scaled by local health.
 //!
 //! A member that answers late may have a queue, and each further ping makes that longer. So a
 //! routine probe sends its extra packets late. The probe of a suspect sends them at once.
 
 use std::time::Duration;
 
+use super::probe_state::ProbePhase;
 use crate::config::Timers;
+use crate::engine::context::LEAST_DELAY;
 use crate::engine::detection::Prober;
-use crate::engine::message::MemberIdx;
+use crate::engine::message::{Dest, MemberIdx, Message};
 use crate::engine::output::{Output, Profile};
+use crate::engine::timers::Timer;
 use crate::formulas;
 use crate::member::MemberState;
+use crate::time::Time;
 
 /// Number of pings that this node spreads over the time in which relays ping the member.
 const PINGS_BESIDE_RELAYS: u32 = 5;
@@ -107,6 +112,50 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         match self.cx.config.timers {
             Timers::Owned => self.detection.probes.typical.timeout(cap).unwrap_or_default(),
             Timers::Named => Duration::ZERO,
+        }
+    }
+
+    /// Returns true if this node goes on pinging while the relays try. That would fill the queue of
+    /// a slow member, so it is done only if a verdict may follow, or datagrams may get lost.
+    pub(super) fn repeats_pings(
+        &self,
+        member: MemberIdx,
+        relays: &[MemberIdx],
+        shows_crash: bool,
+    ) -> bool {
+        let is_expired = self.detection.suspicions.is_expired(member);
+        let may_be_last = shows_crash || is_expired || !self.cx.verifies_beyond_paper();
+        let needs_streams = relays.iter().chain([&member]).any(|&it| self.only_streams_reach(it));
+        let may_lose_datagrams = needs_streams || self.detection.path_health.has_lost_pings();
+        self.cx.config.mechanisms.repeated_pings && (may_be_last || may_lose_datagrams)
+    }
+
+    /// Sends the next ping of an open probe, because a datagram may be lost, and arms the timer of
+    /// the next step. While relays try, it may repeat the ping by stream too. If all pings are
+    /// sent, it only ends an inquiry that has all its answers.
+    pub(crate) fn ping_again(&mut self, now: Time, member: MemberIdx) {
+        let Some(place) = self.detection.probes.place_of(member) else { return };
+        let probe = &mut self.detection.probes[place];
+        if !probe.can_ping_again() {
+            if probe.is_complete_inquiry() {
+                let _ = self.probe_failed(now, place);
+            }
+            return;
+        }
+        let seq = probe.seq + probe.pings.push(now);
+        self.cx.transmit(Dest::Member(member), Message::Ping { seq }, self.out);
+        if let ProbePhase::Direct = probe.phase {
+            self.cx.deadlines.cancel(probe.timer);
+            // The second ping is out, so the next timer ends the phase. An end that has passed is
+            // moved after `now`, because it would keep other timers from firing in the same call.
+            let ends = probe.ends.max(now + LEAST_DELAY);
+            probe.timer = self.cx.deadlines.arm(Timer::Probe(member), ends);
+            return;
+        }
+        self.ping_again_by_stream(place);
+        if let Some(next) = self.detection.probes[place].next_ping() {
+            self.cx.deadlines.cancel(next.timer);
+            next.timer = self.cx.arm(Timer::PingAgain(member), now, next.delay, self.out);
         }
     }
 }

@@ -1,8 +1,7 @@
 //! Relays (SWIM, section 3.1): ping a target for another member and pass the ack on. If no ack
 //! arrives in time, the relay sends that member, the *asker*, a nack (Lifeguard, section 4.1).
 
-use super::probe_state::SEQS;
-use crate::coordinate::Coordinate;
+use super::probe_state::{ProbePhase, SEQS};
 use crate::engine::detection::Prober;
 use crate::engine::message::{Dest, MemberIdx, Message, Removal, Source};
 use crate::engine::output::{Output, Profile};
@@ -28,7 +27,7 @@ pub(crate) struct Relay<A> {
 }
 
 /// Returns true if the request with this sequence number asks for a ping by stream too.
-fn is_for_stream(seq: u64) -> bool {
+pub(super) fn is_for_stream(seq: u64) -> bool {
     matches!(Seq::read(seq), Seq::TryStream(_))
 }
 
@@ -40,7 +39,7 @@ pub(crate) struct Relays<A> {
 
 /// Maximum number of open pings for others. Further requests are counted and get a nack at once, so
 /// that the requesting member's local health does not worsen.
-const MAX_OPEN: usize = 128;
+pub(super) const MAX_OPEN: usize = 128;
 
 impl<A> Relays<A> {
     pub(crate) fn new() -> Self {
@@ -52,7 +51,7 @@ impl<A> Relays<A> {
     }
 
     /// Removes an open ping and cancels its timer.
-    fn close(&mut self, place: usize, deadlines: &mut Deadlines) -> Relay<A> {
+    pub(super) fn close(&mut self, place: usize, deadlines: &mut Deadlines) -> Relay<A> {
         let relay = self.open.remove(place);
         deadlines.cancel(relay.timer);
         relay
@@ -95,61 +94,8 @@ impl<A> Relays<A> {
 }
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
-    /// Pings `target` for the asker, and sends the asker any update about `target` that it may have
-    /// missed. An [inquiry](super::inquiry) is answered from this node's recent pings if possible.
-    /// The asker gets a nack at once if `target` is unknown, or too many pings are open.
-    pub(crate) fn handle_ping_req(
-        &mut self,
-        now: Time,
-        source: &Source<P::Address>,
-        seq: u64,
-        target: Option<MemberIdx>,
-    ) {
-        let back = Dest::Address(source.address);
-        let me = self.cx.table.me;
-        let inquiry = if self.cx.verifies_beyond_paper() { Seq::inquired(seq) } else { None };
-        // An inquiry marks its sequence number, and a nack with that mark reports a failed ping.
-        // A nack that is sent before any ping must therefore have no mark.
-        let unmarked_seq = inquiry.unwrap_or(seq);
-        let Some(target) = target.filter(|&target| self.cx.table.get(target).is_some()) else {
-            self.send_nack(unmarked_seq, back);
-            return;
-        };
-        if target == me {
-            let ack = Message::Ack { seq, member: Some(me), coordinate: None };
-            self.cx.transmit(back, ack, self.out);
-            return;
-        }
-        // The asker may have missed a refutation of the target.
-        let is_gossiped_suspect =
-            self.detection.suspicions.get(target).is_some_and(|it| it.silence().is_some());
-        if inquiry.is_some() || (is_gossiped_suspect && self.cx.verifies_beyond_paper()) {
-            self.send_target_record(source, target);
-        }
-        let has_left = self.cx.table.state(target) == Some(MemberState::Left);
-        if !has_left
-            && let Some(number) = inquiry
-            && self.answer_inquiry(now, source, number, target)
-        {
-            return;
-        }
-        if self.detection.relays.open.len() >= MAX_OPEN {
-            self.cx.stats.relays_dropped += 1;
-            self.send_nack(unmarked_seq, back);
-            return;
-        }
-        if has_left {
-            self.send_missed_leave(target, source);
-        }
-        self.gossiper().send_missed_crash(target, source);
-        let needs_early_nack = self.ping_for(now, source.address, seq, target);
-        if needs_early_nack {
-            self.send_nack(unmarked_seq, back);
-        }
-    }
-
     /// Sends the leave of `target` to a member that still probes it, and would report a failure.
-    fn send_missed_leave(&mut self, target: MemberIdx, source: &Source<P::Address>) {
+    pub(super) fn send_missed_leave(&mut self, target: MemberIdx, source: &Source<P::Address>) {
         let back = Dest::Address(source.address);
         if self.membership.forced_leaves.removal_of(target) == Removal::No {
             self.gossiper().send_correction(target, back);
@@ -165,7 +111,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Pings `target` under a number of this node, with its accusation if there is one, and arms
     /// the timer of the nack. It pings by stream too if the request `seq` asks for that, and the
     /// budget has a stream left. Returns true if the caller must send the nack at once.
-    fn ping_for(&mut self, now: Time, asker: P::Address, seq: u64, target: MemberIdx) -> bool {
+    pub(super) fn ping_for(
+        &mut self,
+        now: Time,
+        asker: P::Address,
+        seq: u64,
+        target: MemberIdx,
+    ) -> bool {
         let own_seq = self.detection.probes.next_seq();
         let wants_stream = is_for_stream(seq)
             && self.cx.config.mechanisms.stream_ping
@@ -199,38 +151,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         nack_now
     }
 
-    fn send_nack(&mut self, seq: u64, to: Dest<P::Address>) {
+    pub(super) fn send_nack(&mut self, seq: u64, to: Dest<P::Address>) {
         if self.cx.config.mechanisms.nack {
             let relay = Some(self.cx.table.me);
             self.cx.transmit(to, Message::Nack { seq, relay }, self.out);
         }
-    }
-
-    /// Passes an ack of the target on, under the sequence number of the request. It closes this
-    /// node's ping, and records the contact and the round trip. Any other ack is ignored.
-    pub(crate) fn relay_ack(
-        &mut self,
-        now: Time,
-        source: &Source<P::Address>,
-        seq: u64,
-        member: MemberIdx,
-        coordinate: Option<Coordinate>,
-    ) {
-        let Some(place) = self.detection.relays.by_seq(seq) else { return };
-        if self.detection.relays.open[place].target != member {
-            return;
-        }
-        let relay = self.detection.relays.close(place, &mut self.cx.deadlines);
-        self.detection.contacts.record_sender(member);
-        self.detection.contacts.record_relayed_ack(now);
-        // An ack by stream has waited for a handshake, so it gives no round trip.
-        if !is_for_stream(relay.asker_seq) {
-            self.record_round_trip(now, source, member, relay.sent, coordinate);
-        }
-        // The requesting member measures the way through this node, so the target's coordinate
-        // would mislead it.
-        let ack = Message::Ack { seq: relay.asker_seq, member: Some(member), coordinate: None };
-        self.cx.transmit(Dest::Address(relay.asker), ack, self.out);
     }
 
     /// Restarts the pings that this node sends for members that check the crash of `target`. The
@@ -301,5 +226,40 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             let seq = self.detection.probes.next_seqs() + SEQS - 1;
             self.cx.send_by_stream(Dest::Member(target), Message::Ping { seq }, self.out);
         }
+    }
+
+    /// Records the nack of a relay in its open probe. The nack shows that the relay and this node
+    /// reach each other. If the relay had time to ping the member, it also confirms the failure.
+    pub(crate) fn handle_nack(
+        &mut self,
+        now: Time,
+        source: &Source<P::Address>,
+        seq: u64,
+        relay: Option<MemberIdx>,
+    ) {
+        let Some(relay) = relay else { return };
+        // Beside the number of the probe, `seq` can mark an inquiry or a refused connection.
+        let inquired = Seq::inquired(seq);
+        let nack = Seq::read(inquired.unwrap_or(seq));
+        let (Seq::Probe(seq) | Seq::TryStream(seq) | Seq::Refused(seq)) = nack else { return };
+        let Some(place) = self.detection.probes.by_seq(seq) else { return };
+        let time_to_try = formulas::nack_delay(self.indirect_timeout()) / 2;
+        let probe = &mut self.detection.probes[place];
+        let is_inquiry = matches!(probe.phase, ProbePhase::Inquiry { .. });
+        let Some(relays) = probe.relays_mut() else { return };
+        let Some(bit) = relays.bit_of(relay) else { return };
+        relays.nacked |= bit;
+        let had_time = now.since(relays.asked_at) >= time_to_try;
+        // In an inquiry, a relay answers at once. It marks the nack if its own ping has failed.
+        let has_tried = if is_inquiry { inquired.is_some() } else { had_time };
+        if has_tried && self.cx.table.lives_at(relay, source.address) {
+            relays.tried |= bit;
+            relays.has_refusal |= nack == Seq::Refused(seq);
+        }
+        self.detection.contacts.record_sender(relay);
+        self.detection.receive_clock.record_answer(now);
+        // A nack comes by datagram, so it ends the fallback to streams.
+        let by_stream = false;
+        self.detection.stream_fallback.record_answer(by_stream);
     }
 }

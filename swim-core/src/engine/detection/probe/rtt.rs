@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::engine::message::MemberIdx;
+use crate::coordinate::Coordinate;
+use crate::engine::detection::Prober;
+use crate::engine::message::{MemberIdx, Source};
+use crate::engine::output::{Output, Profile};
 use crate::formulas::PING_TIMEOUT_FLOOR;
 use crate::time::{Time, micros};
 
@@ -95,6 +98,37 @@ impl LateAcks {
 fn move_towards(value: u16, target: u16, parts: i32) -> u16 {
     let moved = i32::from(value) + (i32::from(target) - i32::from(value)) / parts;
     moved.clamp(0, i32::from(u16::MAX)) as u16
+}
+
+impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
+    /// Records the round trip of a ping that was `sent` then, and the coordinate that came with its
+    /// ack. Both count only if the ack came directly from the member's own address.
+    pub(crate) fn record_round_trip(
+        &mut self,
+        now: Time,
+        source: &Source<P::Address>,
+        member: MemberIdx,
+        sent: Time,
+        coordinate: Option<Coordinate>,
+    ) {
+        if !self.cx.table.lives_at(member, source.address) {
+            return;
+        }
+        self.cx.stats.round_trips += 1;
+        let rtt = self.cx.table.rtt(member);
+        let round_trip = now.since(sent);
+        // A delayed packet must not move the coordinates.
+        let usual = rtt.usual().map_or(round_trip, |usual| round_trip.min(usual));
+        // An ack that may have waited for a pause of the member must not lengthen the timeouts.
+        let measures_link = self.detection.probes.late_acks.record(now, member, sent, *rtt);
+        if measures_link {
+            rtt.sample(round_trip);
+            self.detection.probes.typical.sample(round_trip);
+        }
+        if let Some(coordinates) = self.coordinates {
+            coordinates.update_own(self.cx, member, usual, coordinate);
+        }
+    }
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use crate::config::Config;
 use crate::engine::anti_entropy::view_hash::buckets_for;
 use crate::engine::context::Context;
 use crate::engine::detection::Prober;
-use crate::engine::dissemination::piggyback::Room;
+use crate::engine::dissemination::room::Room;
 use crate::engine::membership::table::Probed;
 use crate::engine::message::{Dest, DigestRef, MemberIdx, Message, Rumor, Source};
 use crate::engine::output::{Output, Profile};

@@ -6,12 +6,14 @@
 
 use std::time::Duration;
 
-use super::{Phase, Role, Silence};
+use super::Phase;
+use super::state::{Role, Silence};
 use crate::config::Timers;
 use crate::engine::detection::Suspector;
-use crate::engine::message::{Accusers, MemberIdx};
+use crate::engine::message::{Accusers, Dest, MemberIdx, Rumor};
 use crate::engine::output::{Output, Profile};
 use crate::formulas;
+use crate::member::{Incarnation, MemberState};
 use crate::time::Time;
 
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
@@ -121,5 +123,26 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         if self.cx.config.mechanisms.buddy {
             self.gossiper().send_record_by_both_paths(member);
         }
+    }
+
+    /// Sends a member the suspicion that this node ignores, once in a probe interval while its
+    /// refutation is overdue. The member has answered this node, but its accusers may not reach it.
+    pub(crate) fn forward_ignored_suspicion(&mut self, now: Time, member: MemberIdx) {
+        let Some(alive) = self.detection.suspicions.confirmed_alive.get_mut(&member) else {
+            return;
+        };
+        if now >= alive.refutation_due && self.cx.verifies_beyond_paper() {
+            alive.refutation_due = now + self.cx.config.probe_interval;
+            let incarnation = alive.incarnation;
+            self.send_suspicion(member, incarnation);
+        }
+    }
+
+    /// Sends a member that is Alive here a suspicion, so that it refutes this incarnation.
+    pub(super) fn send_suspicion(&mut self, member: MemberIdx, incarnation: Incarnation) {
+        let (state, accusers) = (MemberState::Suspect, Accusers::default());
+        let alive = self.gossiper().rumor(member, 0);
+        let rumor = Rumor { state, incarnation, accusers, with_profile: false, ..alive };
+        self.gossiper().send_rumor(rumor, Dest::Member(member));
     }
 }

@@ -2,26 +2,26 @@
 //!
 //! `docs/internals/protocol.md` has the table of the transitions between the phases. `reprobe.rs`
 //! makes those after a failed probe, and `verdict.rs` those after the tolerated pause.
-//!
-//! A *report* is a gossiped death that this node still checks with a probe of its own.
 
 pub(crate) mod accusers;
 pub(crate) mod confirmations;
 pub(crate) mod death_report;
 pub(crate) mod monitors;
 pub(crate) mod reprobe;
+pub(crate) mod state;
 pub(crate) mod verdict;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::Suspector;
-use crate::engine::message::{Accusers, Dest, MemberIdx, Rumor};
+use super::probe::probe_state::Probe;
+use crate::engine::message::{Accusers, Dest, MemberIdx};
 use crate::engine::output::{Cause, Output, Profile, Reason};
-use crate::engine::timers::{Deadlines, Timer, TimerKey};
+use crate::engine::timers::Timer;
 use crate::member::{Incarnation, MemberState};
 use crate::time::Time;
 use accusers::Confirmations;
-use death_report::DeathReport;
+use state::{ConfirmedAlive, Role, Silence, Suspicion};
 
 /// The progress of a suspicion towards a verdict.
 #[derive(Debug, Clone, Copy)]
@@ -37,191 +37,50 @@ pub(crate) enum Phase {
     Expired(Silence, u32),
 }
 
-/// The silence of a suspect, as this node counts it.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Silence {
-    /// Its start on the [listening clock](Suspector::listening_time).
-    pub(crate) since: Time,
-    /// The real time since which this node has sent each ping that was due, so that it would have
-    /// noticed a short return. In the earlier phases, a node in poor health pings too rarely.
-    pub(crate) unreached_since: Time,
-    /// The count of received messages at its start. It shows isolation if the caller runs timers.
-    pub(crate) messages_before: u64,
-    pub(crate) role: Role,
-}
-
-/// The reason why this node suspects a member.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Role {
-    /// Its own probe has failed. A suspect has only a few finders, so their probes are not limited.
-    Finder,
-    /// It has received the suspicion, like the whole cluster.
-    Follower,
-}
-
-/// A suspicion is bound to one incarnation of its member. A newer incarnation ends it.
-#[derive(Debug, Clone)]
-pub(crate) struct Suspicion {
-    pub(crate) phase: Phase,
-    pub(crate) started: Time,
-    /// Pings from this sequence number on belong to the suspicion.
-    pub(crate) first_seq: u64,
-    pub(crate) confirmations: Confirmations,
-    /// True if another member has reported the death.
-    pub(crate) has_other_verdict: bool,
-    /// True if the member was a suspect already when this node learned of it.
-    pub(crate) is_taken_over: bool,
-    /// When this node last pinged the suspect by stream, as its monitor or its finder.
-    pub(crate) last_stream: Option<Time>,
-    /// True if the suspect's host has refused a connection since the monitor's last stream.
-    pub(crate) is_refusing: bool,
-    /// Ends the phase `Waiting`, and then repeats the last probe.
-    pub(super) expiry: Option<TimerKey>,
-    /// Starts the next probe or ping before that.
-    pub(super) reprobe: Option<TimerKey>,
-}
-
-impl Suspicion {
-    /// Returns `None` until the suspicion is gossiped.
-    pub(crate) fn silence(&self) -> Option<Silence> {
-        match self.phase {
-            Phase::Inconclusive | Phase::Local => None,
-            Phase::Waiting(silence) | Phase::Expired(silence, _) => Some(silence),
-        }
-    }
-
-    pub(super) fn retries(&self) -> u32 {
-        if let Phase::Expired(_, retries) = self.phase { retries } else { 0 }
-    }
-
-    /// A suspicion that is not gossiped yet comes from this node's own probe, so it is a finder's.
-    pub(super) fn role(&self) -> Role {
-        self.silence().map_or(Role::Finder, |silence| silence.role)
-    }
-}
-
-/// A member that answered this node itself while other members suspected it.
-#[derive(Debug, Clone)]
-pub(crate) struct ConfirmedAlive {
-    pub(crate) incarnation: Incarnation,
-    /// From this time on, the member's refutation is overdue.
-    pub(crate) refutation_due: Time,
-    timer: TimerKey,
-}
-
-/// Suspects, members whose gossiped suspicions are ignored, and gossiped deaths that are being
-/// checked. All are few, so ordered maps suffice.
-#[derive(Debug, Default, Clone)]
-pub(crate) struct Suspicions {
-    pub(crate) suspects: BTreeMap<MemberIdx, Suspicion>,
-    pub(crate) confirmed_alive: BTreeMap<MemberIdx, ConfirmedAlive>,
-    pub(crate) reports: BTreeMap<MemberIdx, DeathReport>,
-    /// The dead and reported members whose verdict began with a sign of a crash. Their deaths are
-    /// gossiped with the member as its own accuser, which older agents ignore.
-    pub(crate) crashed: BTreeSet<MemberIdx>,
-}
-
-impl Suspicions {
-    pub(crate) fn get(&self, member: MemberIdx) -> Option<&Suspicion> {
-        self.suspects.get(&member)
-    }
-
-    pub(crate) fn get_mut(&mut self, member: MemberIdx) -> Option<&mut Suspicion> {
-        self.suspects.get_mut(&member)
-    }
-
-    pub(super) fn phase(&self, member: MemberIdx) -> Option<Phase> {
-        self.get(member).map(|suspicion| suspicion.phase)
-    }
-
-    /// Returns true if the next failed probe of a member is its verdict.
-    pub(super) fn is_expired(&self, member: MemberIdx) -> bool {
-        matches!(self.phase(member), Some(Phase::Expired(..)))
-    }
-
-    pub(super) fn set_phase(&mut self, member: MemberIdx, phase: Phase) {
-        if let Some(suspicion) = self.get_mut(member) {
-            suspicion.phase = phase;
-        }
-    }
-
-    /// Sets [`Silence::unreached_since`], if the tolerated pause of a member runs.
-    pub(crate) fn set_unreached_since(&mut self, member: MemberIdx, since: Time) {
-        if let Some(Suspicion { phase: Phase::Waiting(silence), .. }) = self.get_mut(member) {
-            silence.unreached_since = since;
-        }
-    }
-
-    /// Returns true if this node suspects a member and has not gossiped it.
-    pub(crate) fn is_local(&self, member: MemberIdx) -> bool {
-        self.get(member).is_some_and(|suspicion| suspicion.silence().is_none())
-    }
-
-    /// Returns true if a member is suspect without a known accuser, as after a full sync.
-    pub(crate) fn has_no_accuser(&self, member: MemberIdx) -> bool {
-        self.get(member).is_some_and(|suspicion| suspicion.confirmations.accusers.is_empty())
-    }
-
-    /// The known accusers of a suspect.
-    pub(crate) fn accusers_of(&self, member: MemberIdx) -> Accusers {
-        self.get(member).map(|suspicion| suspicion.confirmations.accusers).unwrap_or_default()
-    }
-
-    /// Removes a reaped member as accuser, reporter and crashed member: its index may be reused.
-    pub(crate) fn forget_accuser(&mut self, member: MemberIdx) {
-        self.suspects.values_mut().for_each(|suspicion| suspicion.confirmations.remove(member));
-        self.reports.values_mut().for_each(|report| report.forget_reporter(member));
-        self.crashed.remove(&member);
-    }
-
-    /// Returns true if a member is reported as crashed, and its host has refused this node too.
-    #[inline]
-    pub(crate) fn has_confirmed_report(&self, member: MemberIdx) -> bool {
-        !self.reports.is_empty() && self.reports.get(&member).is_some_and(|it| it.is_confirmed)
-    }
-
-    /// Ends the check of a gossiped death, if there is one.
-    #[inline]
-    pub(crate) fn end_report(
-        &mut self,
-        member: MemberIdx,
-        deadlines: &mut Deadlines,
-    ) -> Option<DeathReport> {
-        if self.reports.is_empty() {
-            return None;
-        }
-        let report = self.reports.remove(&member)?;
-        if let Some(timer) = report.timer {
-            deadlines.cancel(timer);
-        }
-        Some(report)
-    }
-
-    /// Ends a member's suspicion and the check of its death, and accepts new suspicions of it.
-    pub(crate) fn end(&mut self, member: MemberIdx, deadlines: &mut Deadlines) {
-        self.end_report(member, deadlines);
-        self.end_confirmed_alive(member, deadlines);
-        if let Some(Suspicion { expiry, reprobe, .. }) = self.suspects.remove(&member) {
-            expiry.into_iter().chain(reprobe).for_each(|timer| deadlines.cancel(timer));
-        }
-    }
-
-    /// Returns true if this node ignores gossiped suspicions of a member at this incarnation.
-    pub(crate) fn is_confirmed_alive(&self, member: MemberIdx, incarnation: Incarnation) -> bool {
-        self.confirmed_alive.get(&member).is_some_and(|alive| alive.incarnation == incarnation)
-    }
-
-    /// Accepts gossiped suspicions of a member again.
-    pub(crate) fn end_confirmed_alive(&mut self, member: MemberIdx, deadlines: &mut Deadlines) {
-        if let Some(alive) = self.confirmed_alive.remove(&member) {
-            deadlines.cancel(alive.timer);
-        }
-    }
-}
-
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
+    /// Starts a suspicion after a failed probe, or moves it to its next phase. The member is
+    /// declared dead if the probe was its last one, or confirms a crash. `accusers` have pinged the
+    /// member in vain. There are none if this node may be cut off.
+    pub(super) fn handle_probe_failure(&mut self, now: Time, probe: &Probe, accusers: &Accusers) {
+        let member = probe.member;
+        let cause = Cause { by: Some(self.cx.table.me), reason: Reason::ProbeFailed };
+        self.start_suspicion(now, member, probe.seq, Confirmations::default(), cause);
+        let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
+        let confirms_crash = self.detection.crashes.count_failure(now, probe);
+        if confirms_crash {
+            self.detection.suspicions.crashed.insert(member);
+            return self.declare_dead(now, member, Reason::Crashed);
+        }
+        let may_be_cut_off = accusers.is_empty();
+        match suspicion.phase {
+            Phase::Inconclusive | Phase::Local if may_be_cut_off => {
+                self.cx.stats.deaf += 1;
+                suspicion.phase = Phase::Inconclusive;
+                self.reprobe_after(now, member, self.detection.probe_interval(&self.cx.config));
+            }
+            // The first failure that counts. A second probe follows before any gossip.
+            Phase::Inconclusive if self.cx.probes_twice() => {
+                suspicion.confirmations.add(accusers);
+                suspicion.phase = Phase::Local;
+                self.reprobe_after(now, member, Duration::ZERO);
+            }
+            Phase::Inconclusive | Phase::Local => {
+                suspicion.confirmations.add(accusers);
+                suspicion.last_stream = Some(now);
+                self.gossip_suspicion(now, member, Role::Finder, Some(0));
+                self.inform_suspect(member);
+            }
+            Phase::Waiting(_) | Phase::Expired(..) if may_be_cut_off => {}
+            Phase::Waiting(_) => self.confirm_by_probe(now, member, accusers),
+            Phase::Expired(..) => self.decide(now, member),
+        }
+        if self.detection.crashes.needs_reprobe(now, member) {
+            self.reprobe_after(now, member, Duration::ZERO);
+        }
+    }
+
     /// Marks an Alive member as Suspect, in the phase `Inconclusive`.
-    pub(super) fn start_suspicion(
+    fn start_suspicion(
         &mut self,
         now: Time,
         member: MemberIdx,
@@ -251,6 +110,15 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         self.records().record(member, MemberState::Suspect, record.incarnation, cause);
     }
 
+    /// Starts the tolerated pause of a suspicion that was local so far, and gossips the suspicion,
+    /// unless this node gossips the member's crash already.
+    fn gossip_suspicion(&mut self, now: Time, member: MemberIdx, role: Role, age: Option<u8>) {
+        self.start_waiting(now, member, role);
+        if !self.detection.suspicions.has_confirmed_report(member) {
+            self.gossiper().enqueue(now, member, age);
+        }
+    }
+
     /// Marks an Alive member as Suspect because others suspect it, and starts its tolerated pause.
     pub(crate) fn mark_suspect(
         &mut self,
@@ -261,6 +129,79 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     ) {
         self.start_suspicion(now, member, self.detection.probes.last_seq + 1, confirmations, cause);
         self.start_waiting(now, member, Role::Follower);
+    }
+
+    /// Starts the tolerated pause of a suspect, and arms the timers of its first ping and its end.
+    ///
+    /// All members start it when the suspicion is gossiped, so that their verdicts are close
+    /// together. If all were relays of the first probe, they count from that probe instead.
+    fn start_waiting(&mut self, now: Time, member: MemberIdx, role: Role) {
+        let mut since = self.listening_time(now);
+        if self.cx.counts_from_first_ping() {
+            let unanswered = self.detection.recent_pings.unanswered_for(now, member);
+            since = since.before(unanswered.min(self.cx.config.probe_interval));
+        }
+        let messages_before = self.detection.receive_clock.messages();
+        let silence = Silence { since, unreached_since: now, messages_before, role };
+        self.detection.suspicions.set_phase(member, Phase::Waiting(silence));
+        self.arm_first_reprobe(now, member, role);
+        self.rearm_expiry(now, member);
+    }
+
+    /// Handles the timer of a suspicion, which fires at the end of the pause, and then in each
+    /// probe interval until a verdict. The suspicion goes on waiting if time is left, and otherwise
+    /// expires. Returns true if the caller must start the last probe. If the settings need no last
+    /// probe, the suspect is declared dead at once.
+    #[must_use]
+    pub(crate) fn suspicion_timed_out(&mut self, now: Time, member: MemberIdx) -> bool {
+        let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
+        let Some(silence) = suspicion.silence() else { return false };
+        let retries = match suspicion.phase {
+            Phase::Expired(_, retries) => retries.saturating_add(1),
+            _ => 0,
+        };
+        if let Some(timer) = suspicion.expiry.take() {
+            self.cx.deadlines.cancel(timer);
+        }
+        if self.keep_waiting(now, member, silence) {
+            return false;
+        }
+        if !self.cx.needs_last_probe() {
+            self.declare_dead(now, member, Reason::SuspicionExpired);
+            return false;
+        }
+        if retries == 0 {
+            // A probe from within the pause cannot be the last, so it ends. Its acks still count.
+            self.detection.probes.close_for_member(member, &mut self.cx.deadlines);
+        }
+        self.detection.suspicions.set_phase(member, Phase::Expired(silence, retries));
+        self.expire_after(now, member, self.cx.config.probe_interval);
+        !self.detection.probes.is_open(member)
+    }
+
+    /// Declares a suspect dead if its suspicion has expired, or lets it wait again if time is left
+    /// after all. Call it after a probe has failed although this node reaches others.
+    pub(super) fn decide(&mut self, now: Time, member: MemberIdx) {
+        if let Some(Phase::Expired(silence, _)) = self.detection.suspicions.phase(member)
+            && !self.keep_waiting(now, member, silence)
+        {
+            self.declare_dead(now, member, Reason::SuspicionExpired);
+        }
+    }
+
+    /// Marks a suspect as dead by this node's own verdict, and gossips that.
+    fn declare_dead(&mut self, now: Time, member: MemberIdx, reason: Reason) {
+        let Some(record) = self.cx.table.get(member).copied() else { return };
+        let Some(suspicion) = self.detection.suspicions.get(member) else { return };
+        let is_finder = suspicion.role() == Role::Finder;
+        let first_accuser = suspicion.confirmations.accusers.iter().next().map(|(it, _)| it);
+        let by = if reason == Reason::Crashed { Some(self.cx.table.me) } else { first_accuser };
+        self.mark_gone(now, member, MemberState::Dead, record.incarnation, Cause { by, reason });
+        self.gossiper().enqueue(now, member, Some(0));
+        // The member may still run, so the node that found the failure sends it a death to refute.
+        if is_finder && self.cx.config.mechanisms.buddy {
+            self.gossiper().send_record(member, Dest::Member(member));
+        }
     }
 
     /// Marks a member as Dead or Left, and drops its suspicion and the evidence of a crash. This
@@ -308,26 +249,5 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             let alive = ConfirmedAlive { incarnation: record.incarnation, refutation_due, timer };
             self.detection.suspicions.confirmed_alive.insert(member, alive);
         }
-    }
-
-    /// Sends a member the suspicion that this node ignores, once in a probe interval while its
-    /// refutation is overdue. The member has answered this node, but its accusers may not reach it.
-    pub(crate) fn forward_ignored_suspicion(&mut self, now: Time, member: MemberIdx) {
-        let Some(alive) = self.detection.suspicions.confirmed_alive.get_mut(&member) else {
-            return;
-        };
-        if now >= alive.refutation_due && self.cx.verifies_beyond_paper() {
-            alive.refutation_due = now + self.cx.config.probe_interval;
-            let incarnation = alive.incarnation;
-            self.send_suspicion(member, incarnation);
-        }
-    }
-
-    /// Sends a member that is Alive here a suspicion, so that it refutes this incarnation.
-    pub(super) fn send_suspicion(&mut self, member: MemberIdx, incarnation: Incarnation) {
-        let (state, accusers) = (MemberState::Suspect, Accusers::default());
-        let alive = self.gossiper().rumor(member, 0);
-        let rumor = Rumor { state, incarnation, accusers, with_profile: false, ..alive };
-        self.gossiper().send_rumor(rumor, Dest::Member(member));
     }
 }

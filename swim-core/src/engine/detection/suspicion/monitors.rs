@@ -15,7 +15,8 @@
 
 use std::time::Duration;
 
-use super::{Phase, Role};
+use super::Phase;
+use super::state::Role;
 use crate::engine::detection::Prober;
 use crate::engine::detection::probe::probe_state::{PINGS, SEQS};
 use crate::engine::message::{Accusers, Dest, MemberIdx, Message, Rumor};

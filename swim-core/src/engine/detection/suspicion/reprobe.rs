@@ -1,4 +1,4 @@
-//! The effect of a failed probe on a suspicion, and the probes that follow before it expires.
+//! Re-probes: the probes of a suspect before its suspicion expires.
 //!
 //! A node gossips its own suspicion only after a second probe has failed. A gossiped suspicion
 //! costs a message to every member, and so does its refutation. The *finder* of a failure is a node
@@ -6,13 +6,12 @@
 
 use std::time::Duration;
 
-use super::accusers::Confirmations;
-use super::{Phase, Role};
+use super::state::Role;
 use crate::config::Timers;
-use crate::engine::detection::probe::probe_state::{Probe, is_stream_seq};
+use crate::engine::detection::probe::probe_state::is_stream_seq;
 use crate::engine::detection::{Prober, Suspector};
-use crate::engine::message::{Accusers, MemberIdx, Source};
-use crate::engine::output::{Cause, Output, Profile, Reason};
+use crate::engine::message::{MemberIdx, Source};
+use crate::engine::output::{Output, Profile};
 use crate::engine::timers::Timer;
 use crate::formulas;
 use crate::time::Time;
@@ -21,67 +20,6 @@ use crate::time::Time;
 const LAST_CONFIRMATION: f64 = 0.75;
 
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
-    /// Starts a suspicion after a failed probe, or moves it to its next phase. The member is
-    /// declared dead if the probe was its last one, or confirms a crash. `accusers` have pinged the
-    /// member in vain. There are none if this node may be cut off.
-    pub(in crate::engine::detection) fn handle_probe_failure(
-        &mut self,
-        now: Time,
-        probe: &Probe,
-        accusers: &Accusers,
-    ) {
-        let member = probe.member;
-        let cause = Cause { by: Some(self.cx.table.me), reason: Reason::ProbeFailed };
-        self.start_suspicion(now, member, probe.seq, Confirmations::default(), cause);
-        let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
-        let confirms_crash = self.detection.crashes.count_failure(now, probe);
-        if confirms_crash {
-            self.detection.suspicions.crashed.insert(member);
-            return self.declare_dead(now, member, Reason::Crashed);
-        }
-        let may_be_cut_off = accusers.is_empty();
-        match suspicion.phase {
-            Phase::Inconclusive | Phase::Local if may_be_cut_off => {
-                self.cx.stats.deaf += 1;
-                suspicion.phase = Phase::Inconclusive;
-                self.reprobe_after(now, member, self.detection.probe_interval(&self.cx.config));
-            }
-            // The first failure that counts. A second probe follows before any gossip.
-            Phase::Inconclusive if self.cx.probes_twice() => {
-                suspicion.confirmations.add(accusers);
-                suspicion.phase = Phase::Local;
-                self.reprobe_after(now, member, Duration::ZERO);
-            }
-            Phase::Inconclusive | Phase::Local => {
-                suspicion.confirmations.add(accusers);
-                suspicion.last_stream = Some(now);
-                self.gossip_suspicion(now, member, Role::Finder, Some(0));
-                self.inform_suspect(member);
-            }
-            Phase::Waiting(_) | Phase::Expired(..) if may_be_cut_off => {}
-            Phase::Waiting(_) => self.confirm_by_probe(now, member, accusers),
-            Phase::Expired(..) => self.decide(now, member),
-        }
-        if self.detection.crashes.needs_reprobe(now, member) {
-            self.reprobe_after(now, member, Duration::ZERO);
-        }
-    }
-
-    /// Starts the tolerated pause of a suspicion that was local so far, and gossips the suspicion,
-    /// unless this node gossips the member's crash already.
-    pub(super) fn gossip_suspicion(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        role: Role,
-        age: Option<u8>,
-    ) {
-        self.start_waiting(now, member, role);
-        if !self.detection.suspicions.has_confirmed_report(member) {
-            self.gossiper().enqueue(now, member, age);
-        }
-    }
-
     pub(super) fn reprobe_after(&mut self, now: Time, member: MemberIdx, delay: Duration) {
         if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
             self.cx.rearm(&mut suspicion.reprobe, Timer::Verify(member), now, delay, self.out);

@@ -7,13 +7,13 @@
 
 use std::time::Duration;
 
-use super::{Phase, Role, Silence};
+use super::Phase;
+use super::state::{Role, Silence};
 use crate::config::Timers;
 use crate::engine::detection::Suspector;
-use crate::engine::message::{Dest, MemberIdx};
-use crate::engine::output::{Cause, Output, Profile, Reason};
+use crate::engine::message::MemberIdx;
+use crate::engine::output::{Output, Profile};
 use crate::engine::timers::Timer;
-use crate::member::MemberState;
 use crate::time::Time;
 
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
@@ -21,23 +21,6 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// receive an answer.
     pub(crate) fn listening_time(&self, now: Time) -> Time {
         if self.cx.has_listening_clock() { self.detection.receive_clock.time(now) } else { now }
-    }
-
-    /// Starts the tolerated pause of a suspect, and arms the timers of its first ping and its end.
-    ///
-    /// All members start it when the suspicion is gossiped, so that their verdicts are close
-    /// together. If all were relays of the first probe, they count from that probe instead.
-    pub(super) fn start_waiting(&mut self, now: Time, member: MemberIdx, role: Role) {
-        let mut since = self.listening_time(now);
-        if self.cx.counts_from_first_ping() {
-            let unanswered = self.detection.recent_pings.unanswered_for(now, member);
-            since = since.before(unanswered.min(self.cx.config.probe_interval));
-        }
-        let messages_before = self.detection.receive_clock.messages();
-        let silence = Silence { since, unreached_since: now, messages_before, role };
-        self.detection.suspicions.set_phase(member, Phase::Waiting(silence));
-        self.arm_first_reprobe(now, member, role);
-        self.rearm_expiry(now, member);
     }
 
     /// The time for which a suspect has been silent, minus this node's own outage. At most one
@@ -87,7 +70,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    fn expire_after(&mut self, now: Time, member: MemberIdx, delay: Duration) {
+    pub(super) fn expire_after(&mut self, now: Time, member: MemberIdx, delay: Duration) {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
         let armed_for = suspicion.expiry.and_then(|timer| self.cx.deadlines.at(timer));
         if armed_for != Some(now + delay) {
@@ -95,40 +78,14 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Handles the timer of a suspicion, which fires at the end of the pause, and then in each
-    /// probe interval until a verdict. The suspicion goes on waiting if time is left, and otherwise
-    /// expires. Returns true if the caller must start the last probe. If the settings need no last
-    /// probe, the suspect is declared dead at once.
-    #[must_use]
-    pub(crate) fn suspicion_timed_out(&mut self, now: Time, member: MemberIdx) -> bool {
-        let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
-        let Some(silence) = suspicion.silence() else { return false };
-        let retries = match suspicion.phase {
-            Phase::Expired(_, retries) => retries.saturating_add(1),
-            _ => 0,
-        };
-        if let Some(timer) = suspicion.expiry.take() {
-            self.cx.deadlines.cancel(timer);
-        }
-        if self.keep_waiting(now, member, silence) {
-            return false;
-        }
-        if !self.cx.needs_last_probe() {
-            self.declare_dead(now, member, Reason::SuspicionExpired);
-            return false;
-        }
-        if retries == 0 {
-            // A probe from within the pause cannot be the last, so it ends. Its acks still count.
-            self.detection.probes.close_for_member(member, &mut self.cx.deadlines);
-        }
-        self.detection.suspicions.set_phase(member, Phase::Expired(silence, retries));
-        self.expire_after(now, member, self.cx.config.probe_interval);
-        !self.detection.probes.is_open(member)
-    }
-
     /// Returns true if the suspect has not been silent for long enough on this node's clock. The
     /// suspicion then returns to the phase `Waiting`, and its timer is armed again.
-    fn keep_waiting(&mut self, now: Time, member: MemberIdx, mut silence: Silence) -> bool {
+    pub(super) fn keep_waiting(
+        &mut self,
+        now: Time,
+        member: MemberIdx,
+        mut silence: Silence,
+    ) -> bool {
         let received_nothing = self.detection.receive_clock.messages() == silence.messages_before;
         let left = match self.cx.config.timers {
             Timers::Owned => self.time_left(now, member, silence),
@@ -150,30 +107,5 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         // The minimum delay keeps the timer from spinning if the clock stops just before the end.
         self.expire_after(now, member, left.max(self.cx.config.probe_timeout / 2));
         true
-    }
-
-    /// Declares a suspect dead if its suspicion has expired, or lets it wait again if time is left
-    /// after all. Call it after a probe has failed although this node reaches others.
-    pub(in crate::engine::detection) fn decide(&mut self, now: Time, member: MemberIdx) {
-        if let Some(Phase::Expired(silence, _)) = self.detection.suspicions.phase(member)
-            && !self.keep_waiting(now, member, silence)
-        {
-            self.declare_dead(now, member, Reason::SuspicionExpired);
-        }
-    }
-
-    /// Marks a suspect as dead by this node's own verdict, and gossips that.
-    pub(super) fn declare_dead(&mut self, now: Time, member: MemberIdx, reason: Reason) {
-        let Some(record) = self.cx.table.get(member).copied() else { return };
-        let Some(suspicion) = self.detection.suspicions.get(member) else { return };
-        let is_finder = suspicion.role() == Role::Finder;
-        let first_accuser = suspicion.confirmations.accusers.iter().next().map(|(it, _)| it);
-        let by = if reason == Reason::Crashed { Some(self.cx.table.me) } else { first_accuser };
-        self.mark_gone(now, member, MemberState::Dead, record.incarnation, Cause { by, reason });
-        self.gossiper().enqueue(now, member, Some(0));
-        // The member may still run, so the node that found the failure sends it a death to refute.
-        if is_finder && self.cx.config.mechanisms.buddy {
-            self.gossiper().send_record(member, Dest::Member(member));
-        }
     }
 }

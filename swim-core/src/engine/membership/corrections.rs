@@ -1,0 +1,65 @@
+//! Corrections: decides which members get a record at once, because they lack it or must refute it.
+
+use super::merge::UpdateOrigin;
+use crate::engine::Merger;
+use crate::engine::message::{Removal, Rumor, Source};
+use crate::engine::output::{Output, Profile};
+use crate::member::MemberState;
+use crate::time::Time;
+
+/// Average number of members that send a leave back to its subject after they received it from
+/// another member. The subject can then refute a forged leave. For an honest leave, the cost is
+/// small.
+const LEAVE_NOTIFIERS: usize = 3;
+
+impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
+    /// Returns true if the sender of an outdated suspicion may get the refutation only from this
+    /// node. That is so if this node is a *bridge* between two groups that cannot reach each other.
+    /// Its gossip of the refutation may have gone only to the suspect's group.
+    pub(super) fn missed_refutation(&self, now: Time, rumor: &Rumor) -> bool {
+        rumor.state == MemberState::Suspect
+            && rumor.member != self.cx.table.me
+            && self.detection.contacts.is_bridge(now, self.cx.config.probe_interval)
+    }
+
+    /// Returns true if a live sender gossips Alive about a member that has left by itself. The
+    /// sender ignored the leave because it did not know that member yet, and would see a failure.
+    pub(super) fn missed_leave(&self, source: &Source<P::Address>, rumor: &Rumor) -> bool {
+        let Some(record) = self.cx.table.get(rumor.member) else { return false };
+        let was_forced = self.membership.forced_leaves.removal_of(rumor.member) != Removal::No;
+        rumor.state == MemberState::Alive
+            && record.state() == MemberState::Left
+            && !was_forced
+            && record.incarnation == rumor.incarnation
+            && source.member.is_some_and(|sender| self.cx.table.is_live(sender))
+    }
+
+    /// Returns true if this node must notify the subject of an accusation at once. The subject can
+    /// then refute the accusation before the next gossip round.
+    ///
+    /// The subject is notified of updates that honest members rarely send. These are updates at an
+    /// unknown incarnation, and a death or forced leave without a suspicion before it. If a leave
+    /// comes from others, a few random members notify the subject.
+    pub(super) fn decide_notification(
+        &mut self,
+        origin: &UpdateOrigin<P::Address>,
+        rumor: &Rumor,
+    ) -> bool {
+        let Some(record) = self.cx.table.get(rumor.member) else { return false };
+        if rumor.member == self.cx.table.me || !record.is_live() {
+            return false;
+        }
+        let forced_out = rumor.removed() != Removal::No;
+        let ended = rumor.state == MemberState::Dead || forced_out;
+        let without_suspicion = ended && record.state() == MemberState::Alive;
+        if rumor.incarnation > record.incarnation || without_suspicion {
+            return true;
+        }
+        let left = rumor.state == MemberState::Left && !forced_out;
+        let from_others = origin.source.member != Some(rumor.member);
+        // The subject counts the notification as a confirmation of its leave. A node that is
+        // leaving must not confirm another leave.
+        let may_notify = left && from_others && self.membership.leave.is_none();
+        may_notify && self.cx.rng.below(self.cx.table.n()) < LEAVE_NOTIFIERS
+    }
+}

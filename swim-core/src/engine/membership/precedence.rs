@@ -1,0 +1,226 @@
+//! Precedence (SWIM, section 4.2): decides whether a received update overrides a member's record.
+//!
+//! A Suspect or Dead update never raises the stored incarnation of a live member. One forged update
+//! could otherwise evict that member for good.
+
+use super::merge::{MergeOutcome, UpdateOrigin};
+use crate::engine::Merger;
+use crate::engine::detection::suspicion::accusers::Confirmations;
+use crate::engine::dissemination::broadcast_queue::Urgency;
+use crate::engine::message::{Dest, Removal, Rumor, Update};
+use crate::engine::output::{Output, Profile};
+use crate::member::MemberState;
+use crate::time::Time;
+
+impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
+    /// Merges one update, by the rules for its state, and counts it. The subject may be notified of
+    /// an accepted accusation. A sender that takes a crashed member for live gets a correction.
+    /// O(log n) if the update changes a record, else O(1).
+    pub(crate) fn apply(
+        &mut self,
+        now: Time,
+        origin: &UpdateOrigin<P::Address>,
+        update: &mut Update<P>,
+    ) -> MergeOutcome {
+        if update.rumor.removed() != Removal::No {
+            // A forced leave is stored with the member that ordered it, which travels as its
+            // accuser. An unknown one is dropped, because its index is valid for this message only.
+            update.rumor.accusers.retain(|by| self.cx.table.get(by).is_some());
+        }
+        let Rumor { member, state, age, .. } = update.rumor;
+        let notifies_subject =
+            state != MemberState::Alive && self.decide_notification(origin, &update.rumor);
+        let outcome = if member == self.cx.table.me {
+            self.apply_own(now, origin, update)
+        } else {
+            match state {
+                MemberState::Alive => self.apply_alive(now, origin, update),
+                MemberState::Suspect => self.apply_suspect(now, origin, update),
+                MemberState::Dead | MemberState::Left => self.apply_end(now, origin, &update.rumor),
+            }
+        };
+        if outcome != MergeOutcome::Changed {
+            self.cx.stats.updates_ignored += 1;
+            if state.is_live() {
+                self.gossiper().send_missed_crash(member, &origin.source);
+            }
+            return outcome;
+        }
+        self.cx.stats.updates_learned += 1;
+        if let Some(age) = age {
+            self.gossiper().count_age(age.saturating_add(1));
+        }
+        if notifies_subject {
+            self.gossiper().send_correction(member, Dest::Member(member));
+        }
+        outcome
+    }
+
+    /// Merges an Alive update about another member. It adds an unknown member, and overrides a
+    /// lower incarnation. Another profile at the same incarnation is a conflict.
+    fn apply_alive(
+        &mut self,
+        now: Time,
+        origin: &UpdateOrigin<P::Address>,
+        update: &mut Update<P>,
+    ) -> MergeOutcome {
+        let Rumor { member, incarnation, .. } = update.rumor;
+        let known = self.cx.table.get(member).copied();
+        let newer = known.is_none_or(|record| incarnation > record.incarnation);
+        if newer && !self.membership.incarnation_limit.is_mutual(incarnation) {
+            self.cx.stats.incarnations_refused += 1;
+            return MergeOutcome::Ignored;
+        }
+        let Some(record) = known else {
+            return self.add_member(now, origin, update);
+        };
+        // A current record confirms a member after an absence of this node. An update without a
+        // profile does not, because a peer that returns from an absence sends that as a question.
+        let is_current_record = incarnation == record.incarnation && update.rumor.with_profile;
+        if newer || is_current_record {
+            self.cx.table.unconfirmed.remove(member);
+        }
+        if newer {
+            self.renew_member(now, origin, update);
+            return MergeOutcome::Changed;
+        }
+        if incarnation < record.incarnation || !record.is_live() {
+            return MergeOutcome::Outdated;
+        }
+        match update.profile.take() {
+            Some(profile) if profile != *self.cx.table.profile(member) => {
+                self.settle_conflict(now, origin, &update.rumor, profile)
+            }
+            _ => MergeOutcome::Ignored,
+        }
+    }
+
+    /// Merges a Suspect update. For an Alive or unknown member, starts a suspicion, which is
+    /// gossiped if it has an accuser. For a suspect, adds accusers. If the member has just answered
+    /// this node, the update is ignored, and may be forwarded for the member to refute.
+    fn apply_suspect(
+        &mut self,
+        now: Time,
+        origin: &UpdateOrigin<P::Address>,
+        update: &mut Update<P>,
+    ) -> MergeOutcome {
+        let member = update.rumor.member;
+        let is_unknown = self.cx.table.get(member).is_none();
+        if is_unknown {
+            // An unknown suspect is first added as Alive, unless it was reaped. Each node waits
+            // anew for a suspect, so the nodes could otherwise hand a dead member around for ever.
+            let address = update.profile.as_ref().map(|profile| profile.address(member));
+            let is_reaped = address.is_some_and(|it| self.membership.reconnect.has_failed(it));
+            let is_too_high = update.rumor.incarnation >= self.membership.incarnation_limit.accused;
+            if is_reaped || is_too_high {
+                return MergeOutcome::Ignored;
+            }
+            if self.apply_alive(now, origin, update) != MergeOutcome::Changed {
+                return MergeOutcome::Ignored;
+            }
+        }
+        let rumor = update.rumor;
+        let Some(record) = self.cx.table.get(member).copied() else { return MergeOutcome::Ignored };
+        if rumor.incarnation < record.incarnation {
+            return MergeOutcome::Outdated;
+        }
+        if !record.is_live() {
+            return MergeOutcome::Ignored;
+        }
+        if self.detection.suspicions.is_confirmed_alive(member, rumor.incarnation) {
+            self.suspector().forward_ignored_suspicion(now, member);
+            return MergeOutcome::Ignored;
+        }
+        let (accusers, presumed) = self.accusers_from(origin, &rumor);
+        if record.state() == MemberState::Alive {
+            let cause = origin.cause(&rumor);
+            let confirmations = Confirmations { accusers, presumed, last_presumed: None };
+            self.suspector().mark_suspect(now, member, confirmations, cause);
+            if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
+                suspicion.is_taken_over = is_unknown;
+            }
+            if !accusers.is_empty() {
+                self.pass_on(now, origin, &rumor, Urgency::CanWait);
+            }
+            return MergeOutcome::Changed;
+        }
+        // The member is a suspect already, so only a new accuser is a change.
+        let before = self.detection.suspicions.accusers_of(member).len();
+        if let Some((sender, _)) = presumed.iter().next() {
+            self.suspector().confirm_by_sender(now, member, sender);
+        } else {
+            self.suspector().confirm(now, member, &accusers);
+        }
+        match self.detection.suspicions.accusers_of(member).len() > before {
+            true => MergeOutcome::Changed,
+            false => MergeOutcome::Ignored,
+        }
+    }
+
+    /// Merges a Dead or Left update about a known member, and gossips the change. If this node
+    /// checks verdicts itself, the reported death of a live member only starts that check.
+    fn apply_end(
+        &mut self,
+        now: Time,
+        origin: &UpdateOrigin<P::Address>,
+        rumor: &Rumor,
+    ) -> MergeOutcome {
+        let member = rumor.member;
+        let Some(record) = self.cx.table.get(member).copied() else { return MergeOutcome::Ignored };
+        if rumor.incarnation < record.incarnation {
+            return MergeOutcome::Outdated;
+        }
+        if rumor.state == MemberState::Dead && record.is_live() && self.cx.verifies_beyond_paper() {
+            // The sender may have been cut off, so this node checks the member itself.
+            self.suspector().handle_reported_death(now, rumor, origin.source.member);
+            return MergeOutcome::Ignored;
+        }
+        // This node may have missed a refutation or a restart. A member that leaves or is already
+        // gone takes the higher incarnation, or an update between the two would override its end.
+        // That holds only if the member could refute, or a forged update would evict it for good.
+        let can_be_refuted = rumor.incarnation < self.membership.incarnation_limit.accused;
+        let is_leave = rumor.state == MemberState::Left;
+        let takes_incarnation = can_be_refuted && (is_leave || !record.is_live());
+        let incarnation = if takes_incarnation { rumor.incarnation } else { record.incarnation };
+        // At an equal incarnation, the state decides, and then the kind of leave.
+        let rank = (rumor.state.rank(), rumor.removed());
+        let known_rank = (record.state().rank(), self.membership.forced_leaves.removal_of(member));
+        if incarnation == record.incarnation && rank <= known_rank {
+            return MergeOutcome::Ignored;
+        }
+        match rumor.removed() {
+            Removal::No => {
+                let cause = origin.cause(rumor);
+                self.suspector().mark_gone(now, member, rumor.state, incarnation, cause);
+            }
+            removal => {
+                let by = rumor.accusers.iter().next().map(|(accuser, _)| accuser);
+                self.remove(now, member, incarnation, removal, by);
+            }
+        }
+        if origin.spread {
+            let age = rumor.age.map(|age| age.saturating_add(1));
+            self.gossiper().enqueue(now, member, age);
+        } else {
+            self.gossiper().dequeue(member);
+        }
+        MergeOutcome::Changed
+    }
+
+    /// Gossips a merged update, unless it is from the answer to this node's first join, which the
+    /// cluster has already. In that case, only resumes the gossip that has waited for a member.
+    pub(crate) fn pass_on(
+        &mut self,
+        now: Time,
+        origin: &UpdateOrigin<P::Address>,
+        rumor: &Rumor,
+        urgency: Urgency,
+    ) {
+        if origin.spread {
+            let age = rumor.age.map(|age| age.saturating_add(1));
+            self.gossiper().enqueue_sent(now, rumor.member, age, urgency, 0);
+        } else {
+            self.resume_gossip(now);
+        }
+    }
+}
