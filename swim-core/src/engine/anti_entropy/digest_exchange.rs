@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::view_hash::{BUCKETS, bucket_of, buckets_for};
 use crate::engine::Engine;
-use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin, own_updates_last};
+use crate::engine::membership::merge::{Origin, Outcome, own_updates_last};
 use crate::engine::message::{Dest, DigestRef, MemberIdx, Message, Rumor, Source, Update};
 use crate::engine::output::{Output, Profile, Reason};
 use crate::engine::timers::Timer;
@@ -214,13 +214,13 @@ impl<P: Profile> Engine<P> {
         wanted: &[u32],
         out: &mut O,
     ) {
-        let origin = UpdateOrigin { source: *source, reason: Reason::AntiEntropy, spread: true };
+        let origin = Origin { now, source: *source, reason: Reason::AntiEntropy, spread: true };
         let limit = self.membership.incarnation_limit.alive;
         let mut answer = Vec::new();
         for update in own_updates_last(self.cx.table.me, limit, updates) {
             if self.is_reported_failure(&update.rumor) {
-                self.probe_reported(now, &origin, &update.rumor, out);
-            } else if let Some(record) = self.merge_delta_update(now, &origin, update, out) {
+                self.probe_reported(&origin, &update.rumor, out);
+            } else if let Some(record) = self.merge_delta_update(&origin, update, out) {
                 answer.push(record);
             }
         }
@@ -235,13 +235,12 @@ impl<P: Profile> Engine<P> {
     /// the update was outdated and the member is gone here, the member gets the record too.
     fn merge_delta_update<O: Output<P>>(
         &mut self,
-        now: Time,
-        origin: &UpdateOrigin<P::Address>,
+        origin: &Origin<P>,
         update: &mut Update<P>,
         out: &mut O,
     ) -> Option<Rumor> {
         let Rumor { member, state, incarnation, .. } = update.rumor;
-        let outcome = self.merger(out).apply(now, origin, update);
+        let outcome = self.merger(out).apply(origin, update);
         let is_gone = !self.cx.table.is_live(member);
         // The other side still suspects a member that has died or left here. It gets no record at a
         // lower incarnation: that would be outdated there, and the answers would never end.
@@ -251,7 +250,7 @@ impl<P: Profile> Engine<P> {
         // An unconfirmed member is left out. After an absence, it is sent at incarnation 0, and two
         // returning nodes would exchange that without end.
         let has_newer_record =
-            outcome == MergeOutcome::Outdated && !self.cx.table.is_unconfirmed(member);
+            outcome == Outcome::Outdated && !self.cx.table.is_unconfirmed(member);
         if !has_newer_record && !has_missed_end {
             return None;
         }
@@ -273,13 +272,7 @@ impl<P: Profile> Engine<P> {
     /// Checks a member that a `Delta` reports as failed. An Alive member is probed at once. Half a
     /// cluster may be reported, so beyond a limit for each period, the member only moves to the
     /// front of the probe order. For a suspect, only a reported death is noted.
-    fn probe_reported<O: Output<P>>(
-        &mut self,
-        now: Time,
-        origin: &UpdateOrigin<P::Address>,
-        rumor: &Rumor,
-        out: &mut O,
-    ) {
+    fn probe_reported<O: Output<P>>(&mut self, origin: &Origin<P>, rumor: &Rumor, out: &mut O) {
         let member = rumor.member;
         let is_current =
             self.incarnation_of(member).is_some_and(|known| known <= rumor.incarnation);
@@ -289,15 +282,15 @@ impl<P: Profile> Engine<P> {
         if is_monitored {
             // The monitors of a suspect ping it already.
             if is_verdict {
-                self.suspector(out).record_other_verdict(now, member);
+                self.suspector(out).record_other_verdict(origin.now, member);
             }
         } else if !self.cx.budget.take_reported_probe() {
             self.cx.table.probe_soon(member);
         } else if is_verdict && self.cx.verifies_beyond_paper() {
             // This checks the reported death with a probe of its own.
-            self.suspector(out).handle_reported_death(now, rumor, origin.source.member);
+            self.suspector(out).handle_reported_death(origin.now, rumor, origin.source.member);
         } else {
-            self.probe(now, member, out);
+            self.probe(origin.now, member, out);
         }
     }
 

@@ -3,7 +3,7 @@
 use crate::engine::Engine;
 use crate::engine::dissemination::piggyback::rumor_about;
 use crate::engine::membership::absence::question;
-use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin, own_updates_last};
+use crate::engine::membership::merge::{Origin, Outcome, own_updates_last};
 use crate::engine::membership::table::Record;
 use crate::engine::message::{Dest, MemberIdx, Message, Rumor, Source, Update};
 use crate::engine::output::{Output, Profile, Reason};
@@ -46,13 +46,13 @@ impl<P: Profile> Engine<P> {
         // A node that joins without members need not gossip the view to the cluster that sent it.
         let joins_alone = is_answer && self.cx.table.others() == 0;
         let spread = !joins_alone;
-        let origin = UpdateOrigin { source: *source, reason: Reason::AntiEntropy, spread };
+        let origin = Origin { now, source: *source, reason: Reason::AntiEntropy, spread };
         let limit = self.membership.incarnation_limit.alive;
         let mut up_to_date: Vec<MemberIdx> = Vec::with_capacity(updates.len());
         // One more place is reserved, because the view may lack this node.
         self.cx.table.reserve(updates.len() + 1);
         for update in own_updates_last(self.cx.table.me, limit, updates) {
-            if self.merger(out).apply_record(now, &origin, update) != MergeOutcome::Outdated {
+            if self.merger(out).apply_record(&origin, update) != Outcome::Outdated {
                 up_to_date.push(update.rumor.member);
             }
         }

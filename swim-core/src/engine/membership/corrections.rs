@@ -1,6 +1,6 @@
 //! Corrections: decides which members get a record at once, because they lack it or must refute it.
 
-use super::merge::UpdateOrigin;
+use super::merge::Origin;
 use crate::engine::Merger;
 use crate::engine::message::{Removal, Rumor, Source};
 use crate::engine::output::{Output, Profile};
@@ -40,11 +40,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
     /// The subject is notified of updates that honest members rarely send. These are updates at an
     /// unknown incarnation, and a death or forced leave without a suspicion before it. If a leave
     /// comes from others, a few random members notify the subject.
-    pub(super) fn decide_notification(
-        &mut self,
-        origin: &UpdateOrigin<P::Address>,
-        rumor: &Rumor,
-    ) -> bool {
+    pub(super) fn decide_notification(&mut self, origin: &Origin<P>, rumor: &Rumor) -> bool {
         let Some(record) = self.cx.table.get(rumor.member) else { return false };
         if rumor.member == self.cx.table.me || !record.is_live() {
             return false;

@@ -3,25 +3,19 @@
 //! A Suspect or Dead update never raises the stored incarnation of a live member. One forged update
 //! could otherwise evict that member for good.
 
-use super::merge::{MergeOutcome, UpdateOrigin};
+use super::merge::{Origin, Outcome};
 use crate::engine::Merger;
 use crate::engine::detection::suspicion::accusers::Confirmations;
 use crate::engine::dissemination::broadcast_queue::Urgency;
 use crate::engine::message::{Dest, Removal, Rumor, Update};
 use crate::engine::output::{Output, Profile};
 use crate::member::MemberState;
-use crate::time::Time;
 
 impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
     /// Merges one update, by the rules for its state, and counts it. The subject may be notified of
     /// an accepted accusation. A sender that takes a crashed member for live gets a correction.
     /// O(log n) if the update changes a record, else O(1).
-    pub(crate) fn apply(
-        &mut self,
-        now: Time,
-        origin: &UpdateOrigin<P::Address>,
-        update: &mut Update<P>,
-    ) -> MergeOutcome {
+    pub(crate) fn apply(&mut self, origin: &Origin<P>, update: &mut Update<P>) -> Outcome {
         if update.rumor.removed() != Removal::No {
             // A forced leave is stored with the member that ordered it, which travels as its
             // accuser. An unknown one is dropped, because its index is valid for this message only.
@@ -31,15 +25,15 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         let notifies_subject =
             state != MemberState::Alive && self.decide_notification(origin, &update.rumor);
         let outcome = if member == self.cx.table.me {
-            self.apply_own(now, origin, update)
+            self.apply_own(origin, update)
         } else {
             match state {
-                MemberState::Alive => self.apply_alive(now, origin, update),
-                MemberState::Suspect => self.apply_suspect(now, origin, update),
-                MemberState::Dead | MemberState::Left => self.apply_end(now, origin, &update.rumor),
+                MemberState::Alive => self.apply_alive(origin, update),
+                MemberState::Suspect => self.apply_suspect(origin, update),
+                MemberState::Dead | MemberState::Left => self.apply_end(origin, &update.rumor),
             }
         };
-        if outcome != MergeOutcome::Changed {
+        if outcome != Outcome::Changed {
             self.cx.stats.updates_ignored += 1;
             if state.is_live() {
                 self.gossiper().send_missed_crash(member, &origin.source);
@@ -58,21 +52,16 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
 
     /// Merges an Alive update about another member. It adds an unknown member, and overrides a
     /// lower incarnation. Another profile at the same incarnation is a conflict.
-    fn apply_alive(
-        &mut self,
-        now: Time,
-        origin: &UpdateOrigin<P::Address>,
-        update: &mut Update<P>,
-    ) -> MergeOutcome {
+    fn apply_alive(&mut self, origin: &Origin<P>, update: &mut Update<P>) -> Outcome {
         let Rumor { member, incarnation, .. } = update.rumor;
         let known = self.cx.table.get(member).copied();
         let newer = known.is_none_or(|record| incarnation > record.incarnation);
         if newer && !self.membership.incarnation_limit.is_mutual(incarnation) {
             self.cx.stats.incarnations_refused += 1;
-            return MergeOutcome::Ignored;
+            return Outcome::Ignored;
         }
         let Some(record) = known else {
-            return self.add_member(now, origin, update);
+            return self.add_member(origin, update);
         };
         // A current record confirms a member after an absence of this node. An update without a
         // profile does not, because a peer that returns from an absence sends that as a question.
@@ -81,29 +70,24 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             self.cx.table.unconfirmed.remove(member);
         }
         if newer {
-            self.renew_member(now, origin, update);
-            return MergeOutcome::Changed;
+            self.renew_member(origin, update);
+            return Outcome::Changed;
         }
         if incarnation < record.incarnation || !record.is_live() {
-            return MergeOutcome::Outdated;
+            return Outcome::Outdated;
         }
         match update.profile.take() {
             Some(profile) if profile != *self.cx.table.profile(member) => {
-                self.settle_conflict(now, origin, &update.rumor, profile)
+                self.settle_conflict(origin, &update.rumor, profile)
             }
-            _ => MergeOutcome::Ignored,
+            _ => Outcome::Ignored,
         }
     }
 
     /// Merges a Suspect update. For an Alive or unknown member, starts a suspicion, which is
     /// gossiped if it has an accuser. For a suspect, adds accusers. If the member has just answered
     /// this node, the update is ignored, and may be forwarded for the member to refute.
-    fn apply_suspect(
-        &mut self,
-        now: Time,
-        origin: &UpdateOrigin<P::Address>,
-        update: &mut Update<P>,
-    ) -> MergeOutcome {
+    fn apply_suspect(&mut self, origin: &Origin<P>, update: &mut Update<P>) -> Outcome {
         let member = update.rumor.member;
         let is_unknown = self.cx.table.get(member).is_none();
         if is_unknown {
@@ -113,67 +97,62 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             let is_reaped = address.is_some_and(|it| self.membership.reconnect.has_failed(it));
             let is_too_high = update.rumor.incarnation >= self.membership.incarnation_limit.accused;
             if is_reaped || is_too_high {
-                return MergeOutcome::Ignored;
+                return Outcome::Ignored;
             }
-            if self.apply_alive(now, origin, update) != MergeOutcome::Changed {
-                return MergeOutcome::Ignored;
+            if self.apply_alive(origin, update) != Outcome::Changed {
+                return Outcome::Ignored;
             }
         }
         let rumor = update.rumor;
-        let Some(record) = self.cx.table.get(member).copied() else { return MergeOutcome::Ignored };
+        let Some(record) = self.cx.table.get(member).copied() else { return Outcome::Ignored };
         if rumor.incarnation < record.incarnation {
-            return MergeOutcome::Outdated;
+            return Outcome::Outdated;
         }
         if !record.is_live() {
-            return MergeOutcome::Ignored;
+            return Outcome::Ignored;
         }
         if self.detection.suspicions.is_confirmed_alive(member, rumor.incarnation) {
-            self.suspector().forward_ignored_suspicion(now, member);
-            return MergeOutcome::Ignored;
+            self.suspector().forward_ignored_suspicion(origin.now, member);
+            return Outcome::Ignored;
         }
         let (accusers, presumed) = self.accusers_from(origin, &rumor);
         if record.state() == MemberState::Alive {
             let cause = origin.cause(&rumor);
             let confirmations = Confirmations { accusers, presumed, last_presumed: None };
-            self.suspector().mark_suspect(now, member, confirmations, cause);
+            self.suspector().mark_suspect(origin.now, member, confirmations, cause);
             if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
                 suspicion.is_taken_over = is_unknown;
             }
             if !accusers.is_empty() {
-                self.pass_on(now, origin, &rumor, Urgency::CanWait);
+                self.pass_on(origin, &rumor, Urgency::CanWait);
             }
-            return MergeOutcome::Changed;
+            return Outcome::Changed;
         }
         // The member is a suspect already, so only a new accuser is a change.
         let before = self.detection.suspicions.accusers_of(member).len();
         if let Some((sender, _)) = presumed.iter().next() {
-            self.suspector().confirm_by_sender(now, member, sender);
+            self.suspector().confirm_by_sender(origin.now, member, sender);
         } else {
-            self.suspector().confirm(now, member, &accusers);
+            self.suspector().confirm(origin.now, member, &accusers);
         }
         match self.detection.suspicions.accusers_of(member).len() > before {
-            true => MergeOutcome::Changed,
-            false => MergeOutcome::Ignored,
+            true => Outcome::Changed,
+            false => Outcome::Ignored,
         }
     }
 
     /// Merges a Dead or Left update about a known member, and gossips the change. If this node
     /// checks verdicts itself, the reported death of a live member only starts that check.
-    fn apply_end(
-        &mut self,
-        now: Time,
-        origin: &UpdateOrigin<P::Address>,
-        rumor: &Rumor,
-    ) -> MergeOutcome {
+    fn apply_end(&mut self, origin: &Origin<P>, rumor: &Rumor) -> Outcome {
         let member = rumor.member;
-        let Some(record) = self.cx.table.get(member).copied() else { return MergeOutcome::Ignored };
+        let Some(record) = self.cx.table.get(member).copied() else { return Outcome::Ignored };
         if rumor.incarnation < record.incarnation {
-            return MergeOutcome::Outdated;
+            return Outcome::Outdated;
         }
         if rumor.state == MemberState::Dead && record.is_live() && self.cx.verifies_beyond_paper() {
             // The sender may have been cut off, so this node checks the member itself.
-            self.suspector().handle_reported_death(now, rumor, origin.source.member);
-            return MergeOutcome::Ignored;
+            self.suspector().handle_reported_death(origin.now, rumor, origin.source.member);
+            return Outcome::Ignored;
         }
         // This node may have missed a refutation or a restart. A member that leaves or is already
         // gone takes the higher incarnation, or an update between the two would override its end.
@@ -186,41 +165,35 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         let rank = (rumor.state.rank(), rumor.removed());
         let known_rank = (record.state().rank(), self.membership.forced_leaves.removal_of(member));
         if incarnation == record.incarnation && rank <= known_rank {
-            return MergeOutcome::Ignored;
+            return Outcome::Ignored;
         }
         match rumor.removed() {
             Removal::No => {
                 let cause = origin.cause(rumor);
-                self.suspector().mark_gone(now, member, rumor.state, incarnation, cause);
+                self.suspector().mark_gone(origin.now, member, rumor.state, incarnation, cause);
             }
             removal => {
                 let by = rumor.accusers.iter().next().map(|(accuser, _)| accuser);
-                self.remove(now, member, incarnation, removal, by);
+                self.remove(origin.now, member, incarnation, removal, by);
             }
         }
         if origin.spread {
             let age = rumor.age.map(|age| age.saturating_add(1));
-            self.gossiper().enqueue(now, member, age);
+            self.gossiper().enqueue(origin.now, member, age);
         } else {
             self.gossiper().dequeue(member);
         }
-        MergeOutcome::Changed
+        Outcome::Changed
     }
 
     /// Gossips a merged update, unless it is from the answer to this node's first join, which the
     /// cluster has already. In that case, only resumes the gossip that has waited for a member.
-    pub(crate) fn pass_on(
-        &mut self,
-        now: Time,
-        origin: &UpdateOrigin<P::Address>,
-        rumor: &Rumor,
-        urgency: Urgency,
-    ) {
+    pub(crate) fn pass_on(&mut self, origin: &Origin<P>, rumor: &Rumor, urgency: Urgency) {
         if origin.spread {
             let age = rumor.age.map(|age| age.saturating_add(1));
-            self.gossiper().enqueue_sent(now, rumor.member, age, urgency, 0);
+            self.gossiper().enqueue_sent(origin.now, rumor.member, age, urgency, 0);
         } else {
-            self.resume_gossip(now);
+            self.resume_gossip(origin.now);
         }
     }
 }

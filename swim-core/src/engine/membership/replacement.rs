@@ -13,7 +13,7 @@
 
 use super::Membership;
 use super::incarnation::{RESTART, boot_epoch};
-use super::merge::UpdateOrigin;
+use super::merge::Origin;
 use crate::engine::message::{Rumor, Update};
 use crate::engine::output::{Output, Profile};
 use crate::engine::{Engine, Merger};
@@ -75,12 +75,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
     /// Gives way if an update describes a later process with this node's name at another address,
     /// and this node was out of touch or has lately given way. Then records the time, reports the
     /// conflict, and returns true: the caller must not refute the update.
-    pub(super) fn yield_to_replacement(
-        &mut self,
-        now: Time,
-        origin: &UpdateOrigin<P::Address>,
-        update: &Update<P>,
-    ) -> bool {
+    pub(super) fn yield_to_replacement(&mut self, origin: &Origin<P>, update: &Update<P>) -> bool {
         let me = self.cx.table.me;
         let own = self.cx.table.own_incarnation();
         let Rumor { state, incarnation, .. } = update.rumor;
@@ -94,17 +89,18 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         }
         let Membership { own_name, absence, .. } = &mut *self.membership;
         // A frozen process can get this packet before its next period notices the missing acks.
-        let was_away = own_name.missing_periods > 0 || absence.lacks_acks(now, &self.cx.config);
+        let was_away =
+            own_name.missing_periods > 0 || absence.lacks_acks(origin.now, &self.cx.config);
         // A node that has recently given way does so again, even if it seems to be in touch. Its
         // probes may come from other processes that were replaced with it.
         let memory = self.cx.config.probe_interval * YIELD_PERIODS;
         let has_yielded = own_name
             .yielded
-            .is_some_and(|(at, epoch)| epoch == boot_epoch(own) && now.since(at) < memory);
+            .is_some_and(|(at, epoch)| epoch == boot_epoch(own) && origin.now.since(at) < memory);
         if !was_away && !has_yielded {
             return false;
         }
-        own_name.yielded = Some((now, boot_epoch(own)));
+        own_name.yielded = Some((origin.now, boot_epoch(own)));
         if let Some(address) = address {
             self.report_rival(address, incarnation, origin.source.member);
         }

@@ -30,7 +30,7 @@ use crate::kind::Seq;
 use crate::member::MemberState;
 use crate::time::Time;
 use crate::wire_size;
-use probe_state::{AskedRelays, NextPing, Probe, ProbePhase};
+use probe_state::{Ack, AskedRelays, NextPing, Probe, ProbePhase};
 use relay::is_for_stream;
 
 /// The ping that starts a probe. The caller adds gossip to its datagram, and then passes it to
@@ -200,6 +200,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         // A relay repeats the number of the request, which may have the mark of an inquiry.
         let unmarked = Seq::inquired(seq).unwrap_or(seq);
         let (Seq::Probe(seq) | Seq::TryStream(seq)) = Seq::read(unmarked) else { return };
+        let ack = Ack { member, from: source.address, seq, coordinate };
         let place = self.detection.probes.by_seq(seq);
         let is_recent = self.detection.probes.is_recent(seq);
         if is_recent || place.is_some() {
@@ -208,25 +209,20 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let Some(place) = place else {
             // The ack is late, or it answers a ping that this node has sent as a relay.
-            self.note_late_answer(source, member, seq);
+            self.note_late_answer(&ack);
             if is_recent {
-                self.handle_late_ack(now, source, member, seq);
+                self.handle_late_ack(now, &ack);
             }
-            self.relay_ack(now, source, seq, member, coordinate);
-            return;
+            return self.relay_ack(now, &ack);
         };
         if self.detection.probes[place].member != member {
             // A probe also pings the relays that only streams reach, and this may be one of them.
-            self.handle_relay_by_stream(source, place, seq, member);
-            return;
+            return self.handle_relay_by_stream(&ack, place);
         }
         let Some(probe) = self.detection.probes.close(place, &mut self.cx.deadlines) else {
             return;
         };
-        self.learn_from_ack(now, source, &probe, seq);
-        if let Some(sent) = probe.pings.start_of_round_trip(seq - probe.seq) {
-            self.record_round_trip(now, source, member, sent, coordinate);
-        }
+        self.learn_from_ack(now, &ack, &probe);
         self.suspector().confirm_alive(now, member);
     }
 
@@ -353,15 +349,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Passes an ack of the target on, under the sequence number of the request. It closes this
     /// node's ping, and records the contact and the round trip. Any other ack is ignored.
-    pub(crate) fn relay_ack(
-        &mut self,
-        now: Time,
-        source: &Source<P::Address>,
-        seq: u64,
-        member: MemberIdx,
-        coordinate: Option<Coordinate>,
-    ) {
-        let Some(place) = self.detection.relays.by_seq(seq) else { return };
+    pub(crate) fn relay_ack(&mut self, now: Time, ack: &Ack<P::Address>) {
+        let member = ack.member;
+        let Some(place) = self.detection.relays.by_seq(ack.seq) else { return };
         if self.detection.relays.open[place].target != member {
             return;
         }
@@ -370,7 +360,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.contacts.record_relayed_ack(now);
         // An ack by stream has waited for a handshake, so it gives no round trip.
         if !is_for_stream(relay.asker_seq) {
-            self.record_round_trip(now, source, member, relay.sent, coordinate);
+            self.record_round_trip(now, ack, relay.sent);
         }
         // The requesting member measures the way through this node, so the target's coordinate
         // would mislead it.

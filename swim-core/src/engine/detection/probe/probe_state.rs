@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::config::MAX_RELAYS;
+use crate::coordinate::Coordinate;
 use crate::engine::message::MemberIdx;
 use crate::engine::timers::{Deadlines, TimerKey};
 use crate::time::Time;
@@ -53,6 +54,15 @@ pub(crate) enum ProbePhase {
         next_ping: Option<NextPing>,
         max_pings: usize,
     },
+}
+
+/// A received ack.
+pub(crate) struct Ack<A> {
+    /// The member that has answered. It is not the sender if a relay has passed the ack on.
+    pub(crate) member: MemberIdx,
+    pub(crate) from: A,
+    pub(crate) seq: u64,
+    pub(crate) coordinate: Option<Coordinate>,
 }
 
 /// The pings of a probe by datagram.

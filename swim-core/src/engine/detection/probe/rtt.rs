@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::coordinate::Coordinate;
+use super::probe_state::Ack;
 use crate::engine::detection::Prober;
-use crate::engine::message::{MemberIdx, Source};
+use crate::engine::message::MemberIdx;
 use crate::engine::output::{Output, Profile};
 use crate::formulas::PING_TIMEOUT_FLOOR;
 use crate::time::{Time, micros};
@@ -103,15 +103,9 @@ fn move_towards(value: u16, target: u16, parts: i32) -> u16 {
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Records the round trip of a ping that was `sent` then, and the coordinate that came with its
     /// ack. Both count only if the ack came directly from the member's own address.
-    pub(crate) fn record_round_trip(
-        &mut self,
-        now: Time,
-        source: &Source<P::Address>,
-        member: MemberIdx,
-        sent: Time,
-        coordinate: Option<Coordinate>,
-    ) {
-        if !self.cx.table.lives_at(member, source.address) {
+    pub(crate) fn record_round_trip(&mut self, now: Time, ack: &Ack<P::Address>, sent: Time) {
+        let member = ack.member;
+        if !self.cx.table.lives_at(member, ack.from) {
             return;
         }
         self.cx.stats.round_trips += 1;
@@ -126,7 +120,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.detection.probes.typical.sample(round_trip);
         }
         if let Some(coordinates) = self.coordinates {
-            coordinates.update_own(self.cx, member, usual, coordinate);
+            coordinates.update_own(self.cx, member, usual, ack.coordinate);
         }
     }
 }

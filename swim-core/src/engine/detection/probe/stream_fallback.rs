@@ -14,7 +14,7 @@
 
 use std::time::Duration;
 
-use super::probe_state::{Probe, ProbePhase};
+use super::probe_state::{Ack, Probe, ProbePhase};
 use crate::config::Config;
 use crate::engine::anti_entropy::view_hash::buckets_for;
 use crate::engine::context::Context;
@@ -128,21 +128,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Records the path of the ack that has closed a probe. If a relay passed the ack on, that
     /// relay is noted as useful. Otherwise the member is noted as reachable by datagram or by
     /// stream. An ack counts as one by stream only if it comes from the member's own address.
-    pub(crate) fn record_answer(
-        &mut self,
-        now: Time,
-        source: &Source<P::Address>,
-        probe: &Probe,
-        by_stream: bool,
-    ) {
-        let from_member = self.cx.table.lives_at(probe.member, source.address);
-        let by_stream = by_stream && from_member;
+    pub(crate) fn record_path(&mut self, now: Time, ack: &Ack<P::Address>, probe: &Probe) {
+        let from_member = self.cx.table.lives_at(probe.member, ack.from);
+        let by_stream = ack.seq == probe.stream_seq() && from_member;
         self.cx.stats.answers_by_stream += u64::from(by_stream);
         self.detection.stream_fallback.record_answer(by_stream);
         let mut relay = None;
         if !from_member {
             let mut asked = probe.relays().members().iter().copied();
-            relay = asked.find(|&it| self.cx.table.lives_at(it, source.address));
+            relay = asked.find(|&it| self.cx.table.lives_at(it, ack.from));
         }
         // An ack from an address that is no relay's counts as the member's own.
         match relay {
@@ -231,19 +225,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Handles an ack that names another member than the probed one. If a relay of the probe has
     /// answered its ping by stream, that relay is marked as reached.
-    pub(crate) fn handle_relay_by_stream(
-        &mut self,
-        source: &Source<P::Address>,
-        place: usize,
-        seq: u64,
-        relay: MemberIdx,
-    ) {
+    pub(crate) fn handle_relay_by_stream(&mut self, ack: &Ack<P::Address>, place: usize) {
         let probe = &mut self.detection.probes[place];
-        let by_stream = seq == probe.stream_seq();
+        let by_stream = ack.seq == probe.stream_seq();
         if let Some(relays) = probe.relays_mut()
-            && let Some(bit) = relays.bit_of(relay)
+            && let Some(bit) = relays.bit_of(ack.member)
             && by_stream
-            && self.cx.table.lives_at(relay, source.address)
+            && self.cx.table.lives_at(ack.member, ack.from)
         {
             relays.reached |= bit;
         }

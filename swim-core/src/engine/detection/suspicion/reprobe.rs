@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use super::state::Role;
 use crate::config::Timers;
-use crate::engine::detection::probe::probe_state::is_stream_seq;
+use crate::engine::detection::probe::probe_state::{Ack, is_stream_seq};
 use crate::engine::detection::{Prober, Suspector};
-use crate::engine::message::{MemberIdx, Source};
+use crate::engine::message::MemberIdx;
 use crate::engine::output::{Output, Profile};
 use crate::engine::timers::Timer;
 use crate::formulas;
@@ -79,15 +79,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Ends a suspicion after an ack that belongs to no open probe, and records the ack's path. A
     /// relay could keep old acks, so a relayed ack must answer a ping from during the suspicion.
-    pub(in crate::engine::detection) fn handle_late_ack(
-        &mut self,
-        now: Time,
-        source: &Source<P::Address>,
-        member: MemberIdx,
-        seq: u64,
-    ) {
+    pub(crate) fn handle_late_ack(&mut self, now: Time, ack: &Ack<P::Address>) {
+        let Ack { member, seq, .. } = *ack;
         let Some(suspicion) = self.detection.suspicions.get(member) else { return };
-        let is_direct = self.cx.table.lives_at(member, source.address);
+        let is_direct = self.cx.table.lives_at(member, ack.from);
         let answers_suspicion = seq >= suspicion.first_seq;
         let accepts_late_acks = self.cx.verifies_beyond_paper() || self.cx.probes_twice();
         if !accepts_late_acks || !(is_direct || answers_suspicion) {
