@@ -123,26 +123,19 @@ impl<P: Profile> Context<P> {
         }
     }
 
-    /// Takes the member to probe in this period: from the shared schedule, else from the
-    /// neighbours, else from the probe order. The target becomes a neighbour, if this node keeps
-    /// neighbours.
+    /// Takes the member to probe in this period, if the shared schedule or the neighbours have one.
     #[inline]
-    pub(crate) fn target_of_period(&mut self, now: Time) -> Option<MemberIdx> {
+    pub(crate) fn scheduled_or_neighbour(&mut self, now: Time) -> Option<MemberIdx> {
         if let Some(member) = self.table.scheduled_target(now) {
             self.adopt_neighbour(member);
             return Some(member);
         }
         let others = self.table.others();
         // The neighbours wait while a member was moved to the front of the probe order.
-        if let Some(neighbours) = &mut self.table.neighbours
-            && !self.table.ring.has_promoted()
-            && let Some(neighbour) = neighbours.next_target(others)
-        {
-            return Some(neighbour);
+        if self.table.ring.has_promoted() {
+            return None;
         }
-        let member = self.table.next_target(&mut self.rng)?;
-        self.adopt_neighbour(member);
-        Some(member)
+        self.table.neighbours.as_mut()?.next_target(others)
     }
 
     /// Total weight of transmissions after which an update leaves the queue. One transmission

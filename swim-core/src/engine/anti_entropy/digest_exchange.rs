@@ -288,7 +288,7 @@ impl<P: Profile> Engine<P> {
             self.cx.table.probe_soon(member);
         } else if is_verdict && self.cx.verifies_beyond_paper() {
             // This checks the reported death with a probe of its own.
-            self.suspector(out).handle_reported_death(origin.now, rumor, origin.source.member);
+            self.suspector(out).handle_death_report(origin.now, rumor, origin.source.member);
         } else {
             self.probe(origin.now, member, out);
         }

@@ -134,9 +134,8 @@ impl<P: Profile> Engine<P> {
     fn round_targets(&mut self, now: Time) -> Sample {
         let (fanout, interval) = (self.cx.config.fanout, self.cx.config.probe_interval);
         let suspicions = &self.detection.suspicions;
-        if self.cx.verifies_beyond_paper()
-            && self.detection.contacts.suggests_mass_failure(now, interval)
-        {
+        let contacts = &self.detection.contacts;
+        if self.cx.verifies_beyond_paper() && contacts.suggests_mass_failure(now, interval) {
             let targets = self.cx.sample(fanout, |member| suspicions.get(member).is_none());
             if !targets.is_empty() {
                 return targets;

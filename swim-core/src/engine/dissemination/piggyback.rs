@@ -33,40 +33,48 @@ const SHORT_QUEUE: usize = 64;
 impl<P: Profile> Engine<P> {
     /// Adds waiting gossip to a ping. If the member is not Alive here, the first update is its own
     /// record, so that it can refute it (Lifeguard, section 4.3). Returns true if it sent updates.
-    pub(crate) fn gossip_with_ping<O: Output<P>>(
-        &mut self,
-        member: MemberIdx,
-        out: &mut O,
-    ) -> bool {
+    pub(crate) fn piggyback_on_ping<O: Output<P>>(&mut self, to: MemberIdx, out: &mut O) -> bool {
         // A period sends at most `fanout` messages, and the ping is one of them.
         let messages_left = self.cx.config.fanout.saturating_sub(1);
         if messages_left == 0 {
             return false;
         }
         self.user_events.clear_batch();
-        if !self.has_gossip() && self.cx.table.state(member) == Some(MemberState::Alive) {
+        if !self.has_gossip() && self.cx.table.state(to) == Some(MemberState::Alive) {
             return false;
         }
         // Updates take one message, and user events another. The evidence (the ages and accusers
         // of the updates) is sent only if a further message is left.
         let event_messages = usize::from(self.user_events.has_waiting());
         let evidence = messages_left > 1 + event_messages;
-        let mut accusation = self.gossiper(out).accusation_of(member);
+        let mut accusation = self.gossiper(out).accusation_of(to);
         if let Some(rumor) = &mut accusation
             && !evidence
         {
             // The suspect can refute it without the names of its accusers.
             rumor.accusers = Accusers::default();
         }
-        let to = Dest::Member(member);
         let mut room = self.room_beside(wire_size::PROBE);
         room.evidence = evidence;
-        let filled = self.gossiper(out).piggyback(accusation, room, to);
+        let filled = self.gossiper(out).piggyback(accusation, room, Dest::Member(to));
         let has_message_for_events = messages_left > 1 || filled.updates == 0;
         if has_message_for_events {
-            self.gossip_events(to, filled.bytes_left, out);
+            self.gossip_events(Dest::Member(to), filled.bytes_left, out);
         }
         filled.updates > 0
+    }
+
+    /// Adds waiting gossip to an ack of `used` bytes.
+    #[inline]
+    pub(crate) fn piggyback_on_ack<O: Output<P>>(
+        &mut self,
+        to: Dest<P::Address>,
+        used: usize,
+        out: &mut O,
+    ) {
+        let room = self.room_beside(used);
+        let filled = self.gossiper(out).piggyback(None, room, to);
+        self.gossip_events(to, filled.bytes_left, out);
     }
 }
 
@@ -99,10 +107,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.dissemination.rumors.clear();
         if let Some(rumor) = first {
             self.put(&rumor, &mut room);
-        }
-        if first.is_none()
-            && let Some(filled) = self.fill_with_whole_queue(max, room, self.cx.retransmit_weight())
-        {
+        } else if let Some(filled) = self.fill_with_whole_queue(max, room) {
             return filled;
         }
         let filled = self.take_next(first, max, room);
@@ -116,6 +121,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     fn take_next(&mut self, first: Option<Rumor>, max: usize, mut room: Room) -> Filled {
         let retransmit_limit = self.cx.retransmit_weight();
         let mut misfits = 0;
+        // SWIM 4.1: prefer the updates that were sent least often, and send each λ log n times.
         while self.dissemination.rumors.len() < max && misfits < MISFITS {
             let Some((mut priority, entry)) = self.dissemination.queue.heap.pop() else { break };
             if let Some(record) = self.cx.table.get_mut(entry.member) {
@@ -127,7 +133,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
             }
             let rumor = self.rumor(entry.member, self.current_age(&entry));
             let is_in_buffer = first.is_some_and(|first| first.member == entry.member);
-            if !is_in_buffer && self.put_queued(&rumor, &entry, &mut room) {
+            if !is_in_buffer && self.put_entry(&rumor, &entry, &mut room) {
                 priority = priority.after(SENT);
             } else if is_in_buffer || self.fits_alone(&rumor) {
                 // The update waits for another datagram.
@@ -176,8 +182,9 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
 
     /// Adds all queued updates to the empty buffer and counts them as sent. That is four times as
     /// fast as to take out each update and put it back. Returns `None` and changes nothing if the
-    /// queue is long, or an update does not fit or has reached its retransmit `limit`.
-    fn fill_with_whole_queue(&mut self, max: usize, mut room: Room, limit: u32) -> Option<Filled> {
+    /// queue is long, or an update does not fit or has reached its retransmit limit.
+    fn fill_with_whole_queue(&mut self, max: usize, mut room: Room) -> Option<Filled> {
+        let limit = self.cx.retransmit_weight();
         let updates = self.dissemination.queue.len();
         if updates > max.min(SHORT_QUEUE) {
             return None;
@@ -192,7 +199,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
             let weight_left =
                 self.retransmit_limit(entry.member, limit).saturating_sub(priority.sent());
             let rumor = self.rumor(entry.member, self.current_age(&entry));
-            if weight_left == 0 || !self.put_queued(&rumor, &entry, &mut room) {
+            if weight_left == 0 || !self.put_entry(&rumor, &entry, &mut room) {
                 self.dissemination.rumors.clear();
                 return None;
             }

@@ -66,7 +66,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
 
     /// Like [`put`](Self::put) for the update of a queue's entry, after its whole leave, if any.
     #[inline(always)]
-    pub(super) fn put_queued(
+    pub(super) fn put_entry(
         &mut self,
         rumor: &Rumor,
         entry: &UpdateEntry,

@@ -2,7 +2,7 @@
 
 use super::merge::Origin;
 use crate::engine::Merger;
-use crate::engine::message::{Removal, Rumor, Source};
+use crate::engine::message::{Dest, MemberIdx, Removal, Rumor, Source};
 use crate::engine::output::{Output, Profile};
 use crate::member::MemberState;
 use crate::time::Time;
@@ -57,5 +57,35 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         // leaving must not confirm another leave.
         let may_notify = left && from_others && self.membership.leave.is_none();
         may_notify && self.cx.rng.below(self.cx.table.n()) < LEAVE_NOTIFIERS
+    }
+
+    /// Records the sender of a ping as a contact. The sender receives its own record if it is dead
+    /// or has left here, if this node accuses it, or if it pings from a former address. An unknown
+    /// sender at an address that this node reconnects to receives a view hash. Returns the sender
+    /// if it is a member and gossip may follow the ack.
+    #[inline]
+    pub(crate) fn check_prober(&mut self, source: &Source<P::Address>) -> Option<MemberIdx> {
+        let back = Dest::Address(source.address);
+        let Some(member) = source.member.filter(|&member| self.cx.table.get(member).is_some())
+        else {
+            let may_be_reaped = self.membership.reconnect.is_lost(source.address);
+            if may_be_reaped && self.cx.take_correction() {
+                self.cx.send_view_hash(back, self.out);
+            }
+            return None;
+        };
+        self.detection.contacts.record_sender(member);
+        // The short list of moves is checked first, because reading an address costs a cache miss.
+        let is_former_address =
+            self.membership.name_conflicts.moved_away(member, source.address).is_some()
+                && source.address != self.cx.table.address(member);
+        let is_alive = self.cx.table.state(member) == Some(MemberState::Alive);
+        let must_refute =
+            !is_alive && (!self.cx.table.is_live(member) || self.suspector().is_accuser_of(member));
+        if (is_former_address || must_refute) && self.membership.leave.is_none() {
+            self.gossiper().send_correction(member, back);
+            return None;
+        }
+        Some(member)
     }
 }

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use crate::engine::Engine;
-use crate::engine::Merger;
+use super::merge::Origin;
 use crate::engine::message::{Dest, Rumor, Source};
 use crate::engine::output::{Cause, Output, Profile, Reason};
 use crate::engine::timers::Timer;
+use crate::engine::{Engine, Merger};
 use crate::member::MemberState;
 use crate::time::Time;
 
@@ -41,20 +41,15 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
     /// Handles an update about this node after it has left. A Left confirms the leave. Any other
     /// state shows that the sender lacks the leave. The leave is then sent back, within the quota
     /// of corrections and its retransmit limit, unless the sender's higher incarnation would win.
-    pub(crate) fn handle_own_update_after_leave(
-        &mut self,
-        now: Time,
-        source: &Source<P::Address>,
-        rumor: &Rumor,
-    ) {
+    pub(crate) fn handle_own_update_after_leave(&mut self, origin: &Origin<P>, rumor: &Rumor) {
         let me = self.cx.table.me;
         if rumor.state == MemberState::Left {
-            self.confirm_leave(now, source);
+            self.confirm_leave(origin.now, &origin.source);
         } else if rumor.incarnation <= self.cx.table.own_incarnation()
             && self.cx.budget.take_correction()
             && self.gossiper().take_transmission(me)
         {
-            self.gossiper().send_own_record_back(source);
+            self.gossiper().send_own_record_back(&origin.source);
         }
     }
 

@@ -1,7 +1,8 @@
 //! Precedence (SWIM, section 4.2): decides whether a received update overrides a member's record.
+//! The higher incarnation wins. At equal incarnations, Left > Dead > Suspect > Alive.
 //!
-//! A Suspect or Dead update never raises the stored incarnation of a live member. One forged update
-//! could otherwise evict that member for good.
+//! Unlike in the paper, an Alive at a higher incarnation also overrides Dead. And a Suspect or Dead
+//! update never raises the incarnation of a live member, or a forged one could evict it for good.
 
 use super::merge::{Origin, Outcome};
 use crate::engine::Merger;
@@ -24,14 +25,11 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         let Rumor { member, state, age, .. } = update.rumor;
         let notifies_subject =
             state != MemberState::Alive && self.decide_notification(origin, &update.rumor);
-        let outcome = if member == self.cx.table.me {
-            self.apply_own(origin, update)
-        } else {
-            match state {
-                MemberState::Alive => self.apply_alive(origin, update),
-                MemberState::Suspect => self.apply_suspect(origin, update),
-                MemberState::Dead | MemberState::Left => self.apply_end(origin, &update.rumor),
-            }
+        let outcome = match state {
+            _ if member == self.cx.table.me => self.apply_own(origin, update),
+            MemberState::Alive => self.apply_alive(origin, update),
+            MemberState::Suspect => self.apply_suspect(origin, update),
+            MemberState::Dead | MemberState::Left => self.apply_end(origin, &update.rumor),
         };
         if outcome != Outcome::Changed {
             self.cx.stats.updates_ignored += 1;
@@ -52,7 +50,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
 
     /// Merges an Alive update about another member. It adds an unknown member, and overrides a
     /// lower incarnation. Another profile at the same incarnation is a conflict.
-    fn apply_alive(&mut self, origin: &Origin<P>, update: &mut Update<P>) -> Outcome {
+    pub(super) fn apply_alive(&mut self, origin: &Origin<P>, update: &mut Update<P>) -> Outcome {
         let Rumor { member, incarnation, .. } = update.rumor;
         let known = self.cx.table.get(member).copied();
         let newer = known.is_none_or(|record| incarnation > record.incarnation);
@@ -60,15 +58,9 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             self.cx.stats.incarnations_refused += 1;
             return Outcome::Ignored;
         }
-        let Some(record) = known else {
-            return self.add_member(origin, update);
-        };
-        // A current record confirms a member after an absence of this node. An update without a
-        // profile does not, because a peer that returns from an absence sends that as a question.
-        let is_current_record = incarnation == record.incarnation && update.rumor.with_profile;
-        if newer || is_current_record {
-            self.cx.table.unconfirmed.remove(member);
-        }
+        let Some(record) = known else { return self.add_member(origin, update) };
+        self.confirm_after_absence(&update.rumor, record.incarnation);
+        // SWIM 4.2: only a higher incarnation overrides a suspicion.
         if newer {
             self.renew_member(origin, update);
             return Outcome::Changed;
@@ -90,18 +82,8 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
     fn apply_suspect(&mut self, origin: &Origin<P>, update: &mut Update<P>) -> Outcome {
         let member = update.rumor.member;
         let is_unknown = self.cx.table.get(member).is_none();
-        if is_unknown {
-            // An unknown suspect is first added as Alive, unless it was reaped. Each node waits
-            // anew for a suspect, so the nodes could otherwise hand a dead member around for ever.
-            let address = update.profile.as_ref().map(|profile| profile.address(member));
-            let is_reaped = address.is_some_and(|it| self.membership.reconnect.has_failed(it));
-            let is_too_high = update.rumor.incarnation >= self.membership.incarnation_limit.accused;
-            if is_reaped || is_too_high {
-                return Outcome::Ignored;
-            }
-            if self.apply_alive(origin, update) != Outcome::Changed {
-                return Outcome::Ignored;
-            }
+        if is_unknown && !self.add_suspect(origin, update) {
+            return Outcome::Ignored;
         }
         let rumor = update.rumor;
         let Some(record) = self.cx.table.get(member).copied() else { return Outcome::Ignored };
@@ -116,6 +98,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             return Outcome::Ignored;
         }
         let (accusers, presumed) = self.accusers_from(origin, &rumor);
+        // SWIM 4.2: Suspect overrides Alive at the same or a lower incarnation.
         if record.state() == MemberState::Alive {
             let cause = origin.cause(&rumor);
             let confirmations = Confirmations { accusers, presumed, last_presumed: None };
@@ -135,10 +118,8 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         } else {
             self.suspector().confirm(origin.now, member, &accusers);
         }
-        match self.detection.suspicions.accusers_of(member).len() > before {
-            true => Outcome::Changed,
-            false => Outcome::Ignored,
-        }
+        let has_new_accuser = self.detection.suspicions.accusers_of(member).len() > before;
+        if has_new_accuser { Outcome::Changed } else { Outcome::Ignored }
     }
 
     /// Merges a Dead or Left update about a known member, and gossips the change. If this node
@@ -151,7 +132,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         }
         if rumor.state == MemberState::Dead && record.is_live() && self.cx.verifies_beyond_paper() {
             // The sender may have been cut off, so this node checks the member itself.
-            self.suspector().handle_reported_death(origin.now, rumor, origin.source.member);
+            self.suspector().handle_death_report(origin.now, rumor, origin.source.member);
             return Outcome::Ignored;
         }
         // This node may have missed a refutation or a restart. A member that leaves or is already
@@ -161,7 +142,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         let is_leave = rumor.state == MemberState::Left;
         let takes_incarnation = can_be_refuted && (is_leave || !record.is_live());
         let incarnation = if takes_incarnation { rumor.incarnation } else { record.incarnation };
-        // At an equal incarnation, the state decides, and then the kind of leave.
+        // SWIM 4.2: Dead overrides Alive and Suspect. Between two leaves, their kind decides.
         let rank = (rumor.state.rank(), rumor.removed());
         let known_rank = (record.state().rank(), self.membership.forced_leaves.removal_of(member));
         if incarnation == record.incarnation && rank <= known_rank {

@@ -16,7 +16,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
     pub(crate) fn apply_own(&mut self, origin: &Origin<P>, update: &mut Update<P>) -> Outcome {
         let rumor = update.rumor;
         if self.membership.leave.is_some() {
-            self.handle_own_update_after_leave(origin.now, &origin.source, &rumor);
+            self.handle_own_update_after_leave(origin, &rumor);
             return Outcome::Ignored;
         }
         let own = self.cx.table.own_incarnation();
@@ -48,6 +48,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         let forced_leave = force_leave::reason(rumor.removed());
         let reason = forced_leave.unwrap_or(Reason::Refutation);
         let cause = Cause { by: origin.cause(&rumor).by, reason };
+        // SWIM 4.2: gossip Alive at a higher incarnation, normally the accused one plus one.
         self.refute(raised, origin, cause);
         Outcome::Changed
     }
@@ -67,8 +68,8 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
     /// If such suspicions still arrive much later, and local health is poor, this node is behind
     /// with its packets. It would read the current suspicion too late, so it refutes in advance.
     fn handle_outdated_suspicion(&mut self, origin: &Origin<P>) {
-        let is_late = origin.now.since(self.membership.last_refutation)
-            > self.cx.config.probe_interval * 3 / 2;
+        let since_refutation = origin.now.since(self.membership.last_refutation);
+        let is_late = since_refutation > self.cx.config.probe_interval * 3 / 2;
         if is_late && self.detection.local_health.score() > 0 {
             let cause = Cause { by: origin.source.member, reason: Reason::Refutation };
             self.refute(self.cx.table.own_incarnation().saturating_add(1), origin, cause);

@@ -14,7 +14,7 @@ use std::time::Duration;
 use super::Prober;
 use super::probe::probe_state::Probe;
 use crate::engine::dissemination::room::Room;
-use crate::engine::message::{Dest, MemberIdx, Message};
+use crate::engine::message::MemberIdx;
 use crate::engine::output::{Output, Profile};
 use crate::member::MemberState;
 use crate::time::Time;
@@ -289,11 +289,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let probe = &mut self.detection.probes[place];
         match connection {
             Connection::NotOpened => probe.stream.is_missing = true,
-            Connection::Closed if !probe.stream.is_requested => {
-                probe.stream.is_requested = true;
-                let ping = Message::Ping { seq: probe.stream_seq() };
-                self.cx.send_by_stream(Dest::Member(member), ping, self.out);
-            }
+            Connection::Closed if !probe.stream.is_requested => self.request_stream(place),
             Connection::Refused | Connection::RefusedAfterClose
                 if !probe.stream.is_refused
                     && self.detection.crashes.can_trust_refusal(now, member) =>

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use crate::config::Config;
 use crate::engine::detection::Suspector;
 use crate::engine::detection::suspicion::state::Suspicion;
 use crate::engine::message::MemberIdx;
@@ -35,34 +36,31 @@ impl OwnOutage {
 }
 
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
-    /// Handles the return of a suspect. If many members were silent with it, this node was the one
-    /// that was cut off. That time is recorded, so that it does not count against other suspects.
-    pub(crate) fn detect_own_outage(&mut self, now: Time, member: MemberIdx) {
-        let listened = self.listening_time(now);
-        let config = &self.cx.config;
+    /// Call it when a suspect turns out to be alive. If many members were silent with it, this node
+    /// was the one that was cut off, and the outage is recorded.
+    pub(crate) fn detect_own_outage(&mut self, now: Time, returned: MemberIdx) {
+        let Config { probe_interval, probe_timeout, .. } = self.cx.config;
         let suspects = &self.detection.suspicions.suspects;
         // A group that returns gossips its suspicions, which are refuted at once. Such short
         // suspicions show no silence.
-        let is_silent = |it: &&Suspicion| now.since(it.started) > config.probe_timeout;
-        let Some(returned) = suspects.get(&member).filter(is_silent) else { return };
-        let lasted = now.since(returned.started);
-        let threshold = self.outage_threshold(lasted);
-
+        let is_silent = |it: &Suspicion| now.since(it.started) > probe_timeout;
+        let Some(suspicion) = suspects.get(&returned).filter(|it| is_silent(it)) else { return };
+        let suspected_for = now.since(suspicion.started);
+        let end = self.listening_time(now);
+        // The silence began about one probe timeout before the suspicion.
+        let start = end.before(suspected_for + probe_timeout);
+        let threshold = self.outage_threshold(suspected_for);
+        let last = &mut self.detection.own_outage;
         // Members that return within one probe interval belong to the same outage.
-        let mut outage = self.detection.own_outage;
-        let is_new_outage = listened >= outage.end + config.probe_interval;
-        if is_new_outage {
-            if suspects.len() <= threshold {
-                return;
+        if end < last.end + probe_interval {
+            if last.silent > threshold {
+                last.start = last.start.min(start);
             }
-            let silent = suspects.values().filter(is_silent).count();
-            outage = OwnOutage { start: listened, end: listened, silent };
-        }
-        if outage.silent > threshold {
-            // The silence began about one probe timeout before the suspicion.
-            let silent_since = listened.before(lasted + config.probe_timeout);
-            outage.start = outage.start.min(silent_since);
-            self.detection.own_outage = outage;
+        } else if suspects.len() > threshold {
+            let silent = suspects.values().filter(|it| is_silent(it)).count();
+            if silent > threshold {
+                *last = OwnOutage { start, end, silent };
+            }
         }
     }
 

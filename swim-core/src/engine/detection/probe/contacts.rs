@@ -162,19 +162,14 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Picks Alive members as relays. Up to half of them, rounded up, are members whose paths have
     /// lately worked, and the others are random. Degraded ones are the last random choice.
-    pub(super) fn pick_relays(
-        &mut self,
-        now: Time,
-        target: MemberIdx,
-        shows_crash: bool,
-    ) -> Sample {
+    pub(super) fn pick_relays(&mut self, now: Time, target: MemberIdx, is_crash: bool) -> Sample {
         let verifies = self.cx.verifies_beyond_paper();
         let Context { table, rng, config, .. } = self.cx;
         let wanted = config.indirect_probes;
         let live = table.ring.members();
         let is_alive = |relay| {
             // A new process at a crashed target's address would connect to itself, to no avail.
-            let is_successor = || shows_crash && table.address(relay) == table.address(target);
+            let is_successor = || is_crash && table.address(relay) == table.address(target);
             relay != target && table.state(relay) == Some(MemberState::Alive) && !is_successor()
         };
         let mut relays = Sample::new();
@@ -190,7 +185,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         // crashed, because no later probe corrects that verdict.
         let lacks_relays =
             verifies && self.detection.contacts.lacks_relays(now, config.probe_interval);
-        let needs_more = wanted > 0 && (shows_crash || lacks_relays);
+        let needs_more = wanted > 0 && (is_crash || lacks_relays);
         let wanted = if needs_more { MAX_RELAYS } else { wanted };
         // Relays are usually neighbours. If more are needed, the neighbours may have failed too.
         let candidates = if needs_more { live } else { table.nearest() };

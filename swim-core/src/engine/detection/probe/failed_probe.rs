@@ -7,6 +7,25 @@ use crate::engine::output::{FailedProbe, Output, Profile};
 use crate::time::Time;
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
+    /// Records what a failed probe shows about its relays, and about a crash of its member.
+    pub(super) fn learn_from_failure(&mut self, now: Time, probe: &Probe) {
+        self.cx.stats.probes_failed += 1;
+        self.credit_unnamed_packet(probe.member);
+        probe.relays().silent().for_each(|it| self.detection.contacts.record_silent_relay(now, it));
+        if probe.stream.is_refused {
+            // The refusal confirms a gossiped crash, even one that has arrived after it.
+            self.suspector().confirm_report(now, probe.member);
+        }
+    }
+
+    /// Takes a search from the period's budget, if a new failure suggests a mass failure.
+    pub(super) fn take_search(&mut self, now: Time, probe: &Probe) -> bool {
+        probe.has_reached_others()
+            && self.cx.detects_isolation()
+            && self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval)
+            && self.cx.budget.take_search()
+    }
+
     /// Returns true if the pings of a probe could reach its member. They could not if the member
     /// needs a stream, and this process has failed to open one.
     pub(super) fn has_tried_needed_path(&self, probe: &Probe) -> bool {

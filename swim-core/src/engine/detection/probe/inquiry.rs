@@ -139,6 +139,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// this node is not cut off. Otherwise the suspect stays, and its timer starts another inquiry.
     /// It also stays if it can be reached only by a stream, and this node could open none.
     pub(super) fn inquiry_failed(&mut self, now: Time, probe: &Probe) {
+        let has_crashed = self.suspector().apply_report(now, probe);
         let relays = probe.relays();
         // A relay has had time to ping the suspect, and reports a failure too.
         let has_report = relays.tried != 0;
@@ -150,7 +151,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.detection.suspicions.get(probe.member).is_some_and(|it| it.retries() > 0);
         let is_answered_retry = is_retry && probe.has_reached_others();
         let is_conclusive = has_report || has_stream_answer || is_answered_retry;
-        if is_conclusive && self.has_tried_needed_path(probe) {
+        if !has_crashed && is_conclusive && self.has_tried_needed_path(probe) {
             self.suspector().decide(now, probe.member);
         }
     }

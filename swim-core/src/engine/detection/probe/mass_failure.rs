@@ -29,14 +29,17 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Returns true if a mass failure may have victims that this node has not found. The shared
+    /// Searches on if a mass failure may have victims that this node has not found. The shared
     /// schedule gives each victim only one prober in a period, and that prober may have failed too.
-    pub(crate) fn must_resume_search(&self, now: Time) -> bool {
+    pub(super) fn resume_search<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         // Silent relays suggest a mass failure, but an isolated node sees them too. Its suspects
         // have no accusers, so the last condition excludes such a node.
         let mut suspects = self.detection.suspicions.suspects.values();
-        self.cx.table.followed_schedule().is_some()
+        if self.cx.table.followed_schedule().is_some()
             && self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval)
             && suspects.any(|suspicion| !suspicion.confirmations.accusers.is_empty())
+        {
+            self.search_for_failures(now, out);
+        }
     }
 }

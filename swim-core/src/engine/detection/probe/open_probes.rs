@@ -201,6 +201,27 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             timer,
         })
     }
+
+    /// Notes that the first ping of an open probe was repeated. The timeout does not move, or the
+    /// probe of a dead member would never end. With named timers, each ping must report a timeout.
+    pub(super) fn keep_timeout(&mut self, place: usize) {
+        let probe = &mut self.detection.probes[place];
+        probe.pings.is_first_repeated = true;
+        self.out.timer_set(&self.cx.table.profiles, Timer::Probe(probe.member), probe.ends);
+    }
+
+    /// Opens a probe of a member that this node has never probed, and returns its place. A caller
+    /// that keeps the timers may report the timeout of a ping that it has sent itself.
+    pub(super) fn open_callers_probe(&mut self, now: Time, member: MemberIdx) -> Option<usize> {
+        let record = self.cx.table.get(member)?;
+        let is_unprobed = record.is_live() && record.probed == Probed::No;
+        if !is_unprobed || member == self.cx.table.me || self.membership.leave.is_some() {
+            return None;
+        }
+        // Armed without `Output::timer_set`, because it is due now.
+        let timer = self.cx.deadlines.arm(Timer::Probe(member), now);
+        Some(self.open_probe(member, now, now, timer))
+    }
 }
 
 #[cfg(test)]

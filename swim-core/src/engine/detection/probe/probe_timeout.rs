@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::probe_state::ProbePhase;
+use super::probe_state::{NextPing, ProbePhase};
 use crate::config::Timers;
 use crate::engine::context::LEAST_DELAY;
 use crate::engine::detection::Prober;
@@ -82,13 +82,18 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         period.saturating_sub(self.ping_timeout(member)).max(self.indirect_timeout())
     }
 
-    /// This node goes on pinging a member during the `wait` for its relays. Returns the delay until
-    /// the first of these pings, and the delay between them.
-    pub(crate) fn delays_beside_relays(
-        &mut self,
-        member: MemberIdx,
-        wait: Duration,
-    ) -> (Duration, Duration) {
+    /// Arms the pings that this node goes on sending during the `wait` for the relays of a probe.
+    pub(super) fn arm_repeated_pings(&mut self, now: Time, place: usize, wait: Duration) {
+        let member = self.detection.probes[place].member;
+        let (first, delay) = self.delays_beside_relays(member, wait);
+        if let ProbePhase::Indirect { next_ping, .. } = &mut self.detection.probes[place].phase {
+            let timer = self.cx.arm(Timer::PingAgain(member), now, first, self.out);
+            *next_ping = Some(NextPing { timer, delay });
+        }
+    }
+
+    /// Returns the delay until the first of the repeated pings, and the delay between them.
+    fn delays_beside_relays(&mut self, member: MemberIdx, wait: Duration) -> (Duration, Duration) {
         let spread = wait / PINGS_BESIDE_RELAYS;
         if self.only_streams_reach(member) {
             return (spread, spread);
@@ -121,10 +126,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         &self,
         member: MemberIdx,
         relays: &[MemberIdx],
-        shows_crash: bool,
+        is_crash: bool,
     ) -> bool {
         let is_expired = self.detection.suspicions.is_expired(member);
-        let may_be_last = shows_crash || is_expired || !self.cx.verifies_beyond_paper();
+        let may_be_last = is_crash || is_expired || !self.cx.verifies_beyond_paper();
         let needs_streams = relays.iter().chain([&member]).any(|&it| self.only_streams_reach(it));
         let may_lose_datagrams = needs_streams || self.detection.path_health.has_lost_pings();
         self.cx.config.mechanisms.repeated_pings && (may_be_last || may_lose_datagrams)

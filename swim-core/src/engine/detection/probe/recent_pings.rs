@@ -55,11 +55,7 @@ impl RecentPings {
     }
 
     /// The time for which a member has left all pings unanswered; zero without a recent one.
-    pub(in crate::engine::detection) fn unanswered_for(
-        &self,
-        now: Time,
-        member: MemberIdx,
-    ) -> Duration {
+    pub(crate) fn unanswered_for(&self, now: Time, member: MemberIdx) -> Duration {
         let first_unanswered = self.get(now, member).and_then(|pings| pings.first_unanswered);
         first_unanswered.map_or(Duration::ZERO, |first| now.since(first))
     }

@@ -1,5 +1,5 @@
-//! Relays (SWIM, section 3.1): ping a target for another member and pass the ack on. If no ack
-//! arrives in time, the relay sends that member, the *asker*, a nack (Lifeguard, section 4.1).
+//! The open pings of a relay, and its nacks (Lifeguard, section 4.1). If no ack arrives in time,
+//! the relay sends a nack to the *asker*, the member that has sent the ping-req.
 
 use super::probe_state::{ProbePhase, SEQS};
 use crate::engine::detection::Prober;
@@ -39,7 +39,7 @@ pub(crate) struct Relays<A> {
 
 /// Maximum number of open pings for others. Further requests are counted and get a nack at once, so
 /// that the requesting member's local health does not worsen.
-pub(super) const MAX_OPEN: usize = 128;
+const MAX_OPEN: usize = 128;
 
 impl<A> Relays<A> {
     pub(crate) fn new() -> Self {
@@ -72,10 +72,7 @@ impl<A> Relays<A> {
     }
 
     /// Returns the target of an open ping, if its asker waits for the result of a stream.
-    pub(in crate::engine::detection) fn target_of_stream_request(
-        &self,
-        seq: u64,
-    ) -> Option<MemberIdx> {
+    pub(crate) fn target_of_stream_request(&self, seq: u64) -> Option<MemberIdx> {
         let relay = &self.open[self.by_seq(seq)?];
         is_for_stream(relay.asker_seq).then_some(relay.target)
     }
@@ -94,8 +91,53 @@ impl<A> Relays<A> {
 }
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
+    /// Returns the target of a ping-req if this node must ping it, and sends the asker any update
+    /// about it that the asker may have missed. An [inquiry](super::inquiry) is answered from
+    /// recent pings if possible. An unknown target, or too many open pings, get a nack at once.
+    pub(super) fn screen_ping_req(
+        &mut self,
+        now: Time,
+        source: &Source<P::Address>,
+        seq: u64,
+        target: Option<MemberIdx>,
+    ) -> Option<MemberIdx> {
+        let back = Dest::Address(source.address);
+        let inquiry = self.inquiry_number(seq);
+        let Some(target) = target.filter(|&target| self.cx.table.get(target).is_some()) else {
+            self.send_early_nack(seq, back);
+            return None;
+        };
+        if target == self.cx.table.me {
+            let ack = Message::Ack { seq, member: Some(target), coordinate: None };
+            self.cx.transmit(back, ack, self.out);
+            return None;
+        }
+        // The asker may have missed a refutation of the target.
+        let is_gossiped_suspect = self.detection.suspicions.is_gossiped(target);
+        if inquiry.is_some() || (is_gossiped_suspect && self.cx.verifies_beyond_paper()) {
+            self.send_target_record(source, target);
+        }
+        let has_left = self.cx.table.state(target) == Some(MemberState::Left);
+        if !has_left
+            && let Some(number) = inquiry
+            && self.answer_inquiry(now, source, number, target)
+        {
+            return None;
+        }
+        if self.detection.relays.open.len() >= MAX_OPEN {
+            self.cx.stats.relays_dropped += 1;
+            self.send_early_nack(seq, back);
+            return None;
+        }
+        if has_left {
+            self.send_missed_leave(target, source);
+        }
+        self.gossiper().send_missed_crash(target, source);
+        Some(target)
+    }
+
     /// Sends the leave of `target` to a member that still probes it, and would report a failure.
-    pub(super) fn send_missed_leave(&mut self, target: MemberIdx, source: &Source<P::Address>) {
+    fn send_missed_leave(&mut self, target: MemberIdx, source: &Source<P::Address>) {
         let back = Dest::Address(source.address);
         if self.membership.forced_leaves.removal_of(target) == Removal::No {
             self.gossiper().send_correction(target, back);
@@ -108,16 +150,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Pings `target` under a number of this node, with its accusation if there is one, and arms
-    /// the timer of the nack. It pings by stream too if the request `seq` asks for that, and the
-    /// budget has a stream left. Returns true if the caller must send the nack at once.
-    pub(super) fn ping_for(
+    /// Stores a ping for an asker, and arms the timer of its nack. Also returns true if the ping
+    /// goes by stream too: the request `seq` asks for that, and the budget has a stream left.
+    pub(super) fn open_relay(
         &mut self,
         now: Time,
         asker: P::Address,
         seq: u64,
         target: MemberIdx,
-    ) -> bool {
+    ) -> (Relay<P::Address>, bool) {
         let own_seq = self.detection.probes.next_seq();
         let wants_stream = is_for_stream(seq)
             && self.cx.config.mechanisms.stream_ping
@@ -129,7 +170,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let timeout = self.indirect_timeout();
         let delay = if nack_now { timeout } else { formulas::nack_delay(timeout) };
         let timer = self.cx.arm(Timer::Relay(own_seq), now, delay, self.out);
-        self.detection.relays.open.push(Relay {
+        let relay = Relay {
             seq: own_seq,
             target,
             asker_seq: seq,
@@ -138,20 +179,37 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             nacked: nack_now,
             refused: false,
             timer,
-        });
+        };
+        self.detection.relays.open.push(relay.clone());
         self.detection.recent_pings.record_ping(now, target, now);
-        self.cx.transmit(Dest::Member(target), Message::Ping { seq: own_seq }, self.out);
-        if let Some(rumor) = self.gossiper().accusation_of(target) {
-            // By datagram, because streams on request are limited.
-            self.cx.transmit(Dest::Member(target), Message::Gossip(&[rumor]), self.out);
-        }
-        if tries_stream {
-            self.cx.send_by_stream(Dest::Member(target), Message::Ping { seq: own_seq }, self.out);
-        }
-        nack_now
+        (relay, tries_stream)
     }
 
-    pub(super) fn send_nack(&mut self, seq: u64, to: Dest<P::Address>) {
+    /// Sends what goes with a relayed ping: the target's accusation, a stream, and an early nack.
+    pub(super) fn follow_relayed_ping(&mut self, relay: &Relay<P::Address>, by_stream: bool) {
+        let to = Dest::Member(relay.target);
+        if let Some(rumor) = self.gossiper().accusation_of(relay.target) {
+            // By datagram, because streams on request are limited.
+            self.cx.transmit(to, Message::Gossip(&[rumor]), self.out);
+        }
+        if by_stream {
+            self.cx.send_by_stream(to, Message::Ping { seq: relay.seq }, self.out);
+        }
+        if relay.nacked {
+            self.send_early_nack(relay.asker_seq, Dest::Address(relay.asker));
+        }
+    }
+
+    fn inquiry_number(&self, seq: u64) -> Option<u64> {
+        if self.cx.verifies_beyond_paper() { Seq::inquired(seq) } else { None }
+    }
+
+    /// Sends a nack without the mark of an inquiry, because that mark would report a failed ping.
+    fn send_early_nack(&mut self, seq: u64, to: Dest<P::Address>) {
+        self.send_nack(self.inquiry_number(seq).unwrap_or(seq), to);
+    }
+
+    fn send_nack(&mut self, seq: u64, to: Dest<P::Address>) {
         if self.cx.config.mechanisms.nack {
             let relay = Some(self.cx.table.me);
             self.cx.transmit(to, Message::Nack { seq, relay }, self.out);

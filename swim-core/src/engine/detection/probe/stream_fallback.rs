@@ -152,11 +152,20 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.stream_fallback.only_streams_reach(self.cx, member)
     }
 
+    /// Pings the member of an open probe by stream.
+    pub(crate) fn request_stream(&mut self, place: usize) {
+        let probe = &mut self.detection.probes[place];
+        probe.stream.is_requested = true;
+        let ping = Message::Ping { seq: probe.stream_seq() };
+        self.cx.send_by_stream(Dest::Member(probe.member), ping, self.out);
+    }
+
     /// Pings a member by stream after it did not answer by datagram. If only streams reach it, the
     /// stream also carries the updates that fit into `room`, and starts a comparison of views.
-    pub(crate) fn ping_by_stream(&mut self, member: MemberIdx, seq: u64, room: Room) {
+    pub(super) fn fall_back_to_stream(&mut self, place: usize, room: Room) {
+        self.request_stream(place);
+        let member = self.detection.probes[place].member;
         let to = Dest::Member(member);
-        self.cx.send_by_stream(to, Message::Ping { seq }, self.out);
         if !self.only_streams_reach(member) {
             return;
         }

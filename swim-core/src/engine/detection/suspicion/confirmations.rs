@@ -7,11 +7,12 @@
 use std::time::Duration;
 
 use super::Phase;
-use super::state::{Role, Silence};
+use super::state::{ConfirmedAlive, Role, Silence};
 use crate::config::Timers;
 use crate::engine::detection::Suspector;
 use crate::engine::message::{Accusers, Dest, MemberIdx, Rumor};
 use crate::engine::output::{Output, Profile};
+use crate::engine::timers::Timer;
 use crate::formulas;
 use crate::member::{Incarnation, MemberState};
 use crate::time::Time;
@@ -123,6 +124,15 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         if self.cx.config.mechanisms.buddy {
             self.gossiper().send_record_by_both_paths(member);
         }
+    }
+
+    /// Stops gossiping a suspicion, and ignores it for some time, because others may still send it.
+    pub(super) fn ignore_suspicions(&mut self, now: Time, of: MemberIdx, incarnation: Incarnation) {
+        self.gossiper().dequeue(of);
+        let timer = self.cx.arm(Timer::Vouch(of), now, self.cx.suspicion_max(), self.out);
+        let refutation_due = now + self.cx.config.probe_timeout;
+        let alive = ConfirmedAlive { incarnation, refutation_due, timer };
+        self.detection.suspicions.confirmed_alive.insert(of, alive);
     }
 
     /// Sends a member the suspicion that this node ignores, once in a probe interval while its

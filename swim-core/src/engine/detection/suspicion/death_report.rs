@@ -44,16 +44,11 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Handles the gossiped death of a live member. An Alive member gets a probe, and so does any
     /// member that is reported as crashed. Any other suspect is being checked already, so this node
     /// only notes that another member has declared it dead.
-    pub(crate) fn handle_reported_death(
-        &mut self,
-        now: Time,
-        rumor: &Rumor,
-        by: Option<MemberIdx>,
-    ) {
+    pub(crate) fn handle_death_report(&mut self, now: Time, rumor: &Rumor, by: Option<MemberIdx>) {
         // A death with the member as its own accuser is a crash.
         let is_crash = rumor.accusers.contains(rumor.member);
         if is_crash {
-            self.handle_reported_crash(now, rumor.member, rumor.incarnation, by);
+            self.handle_crash_report(now, rumor.member, rumor.incarnation, by);
         } else if self.cx.table.state(rumor.member) == Some(MemberState::Alive) {
             self.schedule_check(now, rumor.member, rumor.incarnation, by);
         } else {
@@ -63,7 +58,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
 
     /// Handles gossip that a member has crashed. A live member is noted as crashed and refusing,
     /// and gets one probe. A dead one is only noted, so that its death is passed on as a crash.
-    pub(crate) fn handle_reported_crash(
+    pub(crate) fn handle_crash_report(
         &mut self,
         now: Time,
         member: MemberIdx,

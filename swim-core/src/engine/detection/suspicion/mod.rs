@@ -1,7 +1,7 @@
-//! The state of each suspect (SWIM, section 4.2), and the start and end of a suspicion.
+//! The suspicion (SWIM, section 4.2): a member whose probe has failed is Suspect, and becomes Dead
+//! unless it answers or refutes in time.
 //!
-//! `docs/internals/protocol.md` has the table of the transitions between the phases. `reprobe.rs`
-//! makes those after a failed probe, and `verdict.rs` those after the tolerated pause.
+//! The paper has only the phase `Waiting`. `docs/internals/protocol.md` has a table of all phases.
 
 pub(crate) mod accusers;
 pub(crate) mod confirmations;
@@ -17,11 +17,10 @@ use super::Suspector;
 use super::probe::probe_state::Probe;
 use crate::engine::message::{Accusers, Dest, MemberIdx};
 use crate::engine::output::{Cause, Output, Profile, Reason};
-use crate::engine::timers::Timer;
 use crate::member::{Incarnation, MemberState};
 use crate::time::Time;
 use accusers::Confirmations;
-use state::{ConfirmedAlive, Role, Silence, Suspicion};
+use state::{Role, Silence, Suspicion};
 
 /// The progress of a suspicion towards a verdict.
 #[derive(Debug, Clone, Copy)]
@@ -64,6 +63,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
                 suspicion.phase = Phase::Local;
                 self.reprobe_after(now, member, Duration::ZERO);
             }
+            // SWIM 4.2: gossip the suspicion, and start its timeout.
             Phase::Inconclusive | Phase::Local => {
                 suspicion.confirmations.add(accusers);
                 suspicion.last_stream = Some(now);
@@ -94,18 +94,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
         self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
         self.cx.stats.suspicions += 1;
-        let suspicion = Suspicion {
-            phase: Phase::Inconclusive,
-            started: now,
-            first_seq,
-            confirmations,
-            has_other_verdict: false,
-            is_taken_over: false,
-            last_stream: None,
-            is_refusing: false,
-            expiry: None,
-            reprobe: None,
-        };
+        let suspicion = Suspicion::new(now, first_seq, confirmations);
         self.detection.suspicions.suspects.insert(member, suspicion);
         self.records().record(member, MemberState::Suspect, record.incarnation, cause);
     }
@@ -131,52 +120,32 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         self.start_waiting(now, member, Role::Follower);
     }
 
-    /// Starts the tolerated pause of a suspect, and arms the timers of its first ping and its end.
-    ///
-    /// All members start it when the suspicion is gossiped, so that their verdicts are close
-    /// together. If all were relays of the first probe, they count from that probe instead.
+    /// Starts the timeout of a suspicion, which lasts for the tolerated pause at least.
     fn start_waiting(&mut self, now: Time, member: MemberIdx, role: Role) {
-        let mut since = self.listening_time(now);
-        if self.cx.counts_from_first_ping() {
-            let unanswered = self.detection.recent_pings.unanswered_for(now, member);
-            since = since.before(unanswered.min(self.cx.config.probe_interval));
-        }
-        let messages_before = self.detection.receive_clock.messages();
-        let silence = Silence { since, unreached_since: now, messages_before, role };
+        let silence = self.start_silence(now, member, role);
         self.detection.suspicions.set_phase(member, Phase::Waiting(silence));
         self.arm_first_reprobe(now, member, role);
         self.rearm_expiry(now, member);
     }
 
-    /// Handles the timer of a suspicion, which fires at the end of the pause, and then in each
-    /// probe interval until a verdict. The suspicion goes on waiting if time is left, and otherwise
-    /// expires. Returns true if the caller must start the last probe. If the settings need no last
-    /// probe, the suspect is declared dead at once.
+    /// Handles the timeout of a suspicion. Returns true if the caller must start a last probe.
     #[must_use]
     pub(crate) fn suspicion_timed_out(&mut self, now: Time, member: MemberIdx) -> bool {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
         let Some(silence) = suspicion.silence() else { return false };
-        let retries = match suspicion.phase {
-            Phase::Expired(_, retries) => retries.saturating_add(1),
-            _ => 0,
-        };
         if let Some(timer) = suspicion.expiry.take() {
             self.cx.deadlines.cancel(timer);
         }
         if self.keep_waiting(now, member, silence) {
             return false;
         }
-        if !self.cx.needs_last_probe() {
-            self.declare_dead(now, member, Reason::SuspicionExpired);
-            return false;
+        if self.cx.needs_last_probe() {
+            self.await_last_probe(now, member, silence);
+            return !self.detection.probes.is_open(member);
         }
-        if retries == 0 {
-            // A probe from within the pause cannot be the last, so it ends. Its acks still count.
-            self.detection.probes.close_for_member(member, &mut self.cx.deadlines);
-        }
-        self.detection.suspicions.set_phase(member, Phase::Expired(silence, retries));
-        self.expire_after(now, member, self.cx.config.probe_interval);
-        !self.detection.probes.is_open(member)
+        // SWIM 4.2: a suspect that has not refuted in time is dead.
+        self.declare_dead(now, member, Reason::SuspicionExpired);
+        false
     }
 
     /// Declares a suspect dead if its suspicion has expired, or lets it wait again if time is left
@@ -189,7 +158,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Marks a suspect as dead by this node's own verdict, and gossips that.
+    /// Marks a suspect as dead by this node's own verdict, and gossips that: the paper's Confirm.
     fn declare_dead(&mut self, now: Time, member: MemberIdx, reason: Reason) {
         let Some(record) = self.cx.table.get(member).copied() else { return };
         let Some(suspicion) = self.detection.suspicions.get(member) else { return };
@@ -227,9 +196,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Drops a reported death of a member, and marks a suspect as Alive again in this node's view.
-    /// Call it after the member has answered this node. If the suspicion was gossiped, this node
-    /// stops gossiping it, and ignores it for some time, because others may still send it.
+    /// Marks a suspect as Alive again in this node's view. Call it after the member has answered.
     pub(crate) fn confirm_alive(&mut self, now: Time, member: MemberIdx) {
         self.reject_report(member);
         let Some(record) = self.cx.table.get(member).copied() else { return };
@@ -243,11 +210,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let cause = Cause { by: Some(self.cx.table.me), reason: Reason::FirstHand };
         self.records().record(member, MemberState::Alive, record.incarnation, cause);
         if !was_local {
-            self.gossiper().dequeue(member);
-            let timer = self.cx.arm(Timer::Vouch(member), now, self.cx.suspicion_max(), self.out);
-            let refutation_due = now + self.cx.config.probe_timeout;
-            let alive = ConfirmedAlive { incarnation: record.incarnation, refutation_due, timer };
-            self.detection.suspicions.confirmed_alive.insert(member, alive);
+            self.ignore_suspicions(now, member, record.incarnation);
         }
     }
 }

@@ -75,11 +75,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     }
 
     /// Returns true if `member` is a monitor of `suspect`.
-    pub(in crate::engine::detection) fn is_monitor(
-        &self,
-        member: MemberIdx,
-        suspect: MemberIdx,
-    ) -> bool {
+    pub(crate) fn is_monitor(&self, member: MemberIdx, suspect: MemberIdx) -> bool {
         let alive = self.cx.table.alive() as u64;
         let max = self.cx.config.max_monitors as u64;
         if alive <= max {
@@ -100,11 +96,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Returns how many packets this node may send to a suspect in a probe interval. A node that
     /// has found the failure sends a whole probe, and the others share `max_monitors` packets.
-    pub(in crate::engine::detection) fn share_of_packets(
-        &self,
-        now: Time,
-        suspect: MemberIdx,
-    ) -> usize {
+    pub(crate) fn share_of_packets(&self, now: Time, suspect: MemberIdx) -> usize {
         let Some(suspicion) = self.detection.suspicions.get(suspect) else { return 0 };
         if suspicion.role() == Role::Finder {
             return WHOLE_PROBE;
@@ -224,11 +216,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     }
 
     /// Returns true if this node has just pinged a member in vain, although it reaches others.
-    pub(in crate::engine::detection) fn has_fresh_failure(
-        &self,
-        now: Time,
-        member: MemberIdx,
-    ) -> bool {
+    pub(crate) fn has_fresh_failure(&self, now: Time, member: MemberIdx) -> bool {
         let unanswered = self.detection.recent_pings.unanswered_for(now, member);
         let first_ping = now.before(unanswered);
         let has_timed_out = unanswered >= self.indirect_timeout();

@@ -56,6 +56,21 @@ pub(crate) struct Suspicion {
 }
 
 impl Suspicion {
+    pub(super) fn new(started: Time, first_seq: u64, confirmations: Confirmations) -> Self {
+        Self {
+            phase: Phase::Inconclusive,
+            started,
+            first_seq,
+            confirmations,
+            has_other_verdict: false,
+            is_taken_over: false,
+            last_stream: None,
+            is_refusing: false,
+            expiry: None,
+            reprobe: None,
+        }
+    }
+
     /// Returns `None` until the suspicion is gossiped.
     pub(crate) fn silence(&self) -> Option<Silence> {
         match self.phase {
@@ -129,6 +144,10 @@ impl Suspicions {
     /// Returns true if this node suspects a member and has not gossiped it.
     pub(crate) fn is_local(&self, member: MemberIdx) -> bool {
         self.get(member).is_some_and(|suspicion| suspicion.silence().is_none())
+    }
+
+    pub(crate) fn is_gossiped(&self, member: MemberIdx) -> bool {
+        self.get(member).is_some_and(|suspicion| suspicion.silence().is_some())
     }
 
     /// Returns true if a member is suspect without a known accuser, as after a full sync.

@@ -23,6 +23,18 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         if self.cx.has_listening_clock() { self.detection.receive_clock.time(now) } else { now }
     }
 
+    /// All members count the silence from the gossip of the suspicion, so that their verdicts are
+    /// close together. If all were relays of the first probe, they count from that probe instead.
+    pub(super) fn start_silence(&self, now: Time, member: MemberIdx, role: Role) -> Silence {
+        let mut since = self.listening_time(now);
+        if self.cx.counts_from_first_ping() {
+            let unanswered = self.detection.recent_pings.unanswered_for(now, member);
+            since = since.before(unanswered.min(self.cx.config.probe_interval));
+        }
+        let messages_before = self.detection.receive_clock.messages();
+        Silence { since, unreached_since: now, messages_before, role }
+    }
+
     /// The time for which a suspect has been silent, minus this node's own outage. At most one
     /// tolerated pause is subtracted, so that a lasting outage cannot prevent the verdict.
     fn silent_for(&self, now: Time, silence: Silence) -> Duration {
@@ -70,7 +82,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    pub(super) fn expire_after(&mut self, now: Time, member: MemberIdx, delay: Duration) {
+    fn expire_after(&mut self, now: Time, member: MemberIdx, delay: Duration) {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
         let armed_for = suspicion.expiry.and_then(|timer| self.cx.deadlines.at(timer));
         if armed_for != Some(now + delay) {
@@ -107,5 +119,18 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         // The minimum delay keeps the timer from spinning if the clock stops just before the end.
         self.expire_after(now, member, left.max(self.cx.config.probe_timeout / 2));
         true
+    }
+
+    /// Marks a suspicion as expired. Its timer then fires in each probe interval until a verdict.
+    pub(super) fn await_last_probe(&mut self, now: Time, member: MemberIdx, silence: Silence) {
+        let mut retries = 0;
+        if let Some(Phase::Expired(_, earlier)) = self.detection.suspicions.phase(member) {
+            retries = earlier.saturating_add(1);
+        } else {
+            // A probe from within the pause cannot be the last, so it ends. Its acks still count.
+            self.detection.probes.close_for_member(member, &mut self.cx.deadlines);
+        }
+        self.detection.suspicions.set_phase(member, Phase::Expired(silence, retries));
+        self.expire_after(now, member, self.cx.config.probe_interval);
     }
 }
