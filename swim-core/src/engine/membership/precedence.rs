@@ -2,7 +2,8 @@
 //! The higher incarnation wins. At equal incarnations, Left > Dead > Suspect > Alive.
 //!
 //! Unlike in the paper, an Alive at a higher incarnation also overrides Dead. And a Suspect or Dead
-//! update never raises the incarnation of a live member, or a forged one could evict it for good.
+//! update does not raise the incarnation of a live member, or a forged one could evict it for good.
+//! If such an update has a profile, `apply_record` first merges the Alive that it implies.
 
 use super::merge::{Origin, Outcome};
 use crate::engine::Merger;

@@ -49,6 +49,7 @@ impl<P: Profile> Engine<P> {
         self.resume_search(now, out);
     }
 
+    /// Follows the shared schedule or the neighbours, or else the round robin of `probe_order.rs`.
     #[inline]
     fn pick_target(&mut self, now: Time) -> Option<MemberIdx> {
         if let Some(member) = self.cx.scheduled_or_neighbour(now) {
