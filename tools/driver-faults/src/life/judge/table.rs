@@ -76,8 +76,8 @@ impl Agent<'_> {
         }
     }
 
-    /// Returns true if row 2 applies. A peer does not know the cluster while it suspects a member
-    /// that this agent awaits.
+    /// Returns true if row 2 applies. A peer does not know the cluster while it lists a member that
+    /// this agent awaits as live.
     pub(super) fn is_informed_by(self, peer: Self) -> bool {
         let mut awaited = self.live_at_stop();
         awaited.retain(|member| !self.has_met(*member) && peer.has_met(*member));
