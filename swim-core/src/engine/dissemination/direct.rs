@@ -82,7 +82,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         if self.cx.table.others() == 0 {
             self.send_rumor(rumor, Dest::Member(me));
         }
-        let whole_leave = self.queued_update(me).and_then(|(_, it)| self.whole_leave(&rumor, &it));
+        let owes_profile = self.queued_update(me).is_some_and(|(_, it)| it.owes_profile);
+        let whole_leave = self.whole_leave(rumor, owes_profile);
         self.dissemination.rumors.clear();
         self.dissemination.rumors.extend(whole_leave.into_iter().chain([rumor]));
         let targets = self.cx.sample(self.cx.config.fanout, |_| true);

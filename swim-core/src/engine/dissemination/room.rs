@@ -72,7 +72,9 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         entry: &UpdateEntry,
         room: &mut Room,
     ) -> bool {
-        if let Some(whole) = self.whole_leave(rumor, entry) {
+        if rumor.state == MemberState::Left
+            && let Some(whole) = self.whole_leave(*rumor, entry.owes_profile)
+        {
             if !self.put(&whole, room) {
                 return false;
             }
@@ -87,14 +89,14 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     ///
     /// The bare leave is still needed: a node whose program rejects the profile drops the whole
     /// update, and would see a failure. An Alive would not do either, because it can add a member.
-    #[inline]
-    pub(super) fn whole_leave(&self, bare: &Rumor, entry: &UpdateEntry) -> Option<Rumor> {
+    #[cold]
+    pub(super) fn whole_leave(&self, bare: Rumor, owes_profile: bool) -> Option<Rumor> {
         let is_leave = bare.state == MemberState::Left && bare.removed() == Removal::No;
-        if !is_leave || !entry.owes_profile || self.cx.config.timers == Timers::Named {
+        if !is_leave || !owes_profile || self.cx.config.timers == Timers::Named {
             return None;
         }
-        let whole = Rumor { with_profile: true, ..*bare };
-        let len = 2 * wire_size::GOSSIP + self.rumor_len(&whole) + self.rumor_len(bare);
+        let whole = Rumor { with_profile: true, ..bare };
+        let len = 2 * wire_size::GOSSIP + self.rumor_len(&whole) + self.rumor_len(&bare);
         (len <= Room::new(&self.cx.config, 0).bytes).then_some(whole)
     }
 
