@@ -188,6 +188,8 @@ impl Signatures {
         let signed =
             Statement::leaves_in(message).filter_map(|it| self.leaves.get(&it.origin().into()));
         let mut signed: Vec<_> = signed.collect();
+        // A leave with a profile is followed by the bare one, and both have the same signature.
+        signed.dedup_by(|next, last| next.subject == last.subject);
         if signed.len() > MAX_LEAVES_SENT {
             // Each message takes the next few in turn, so the receiver collects all over time.
             let first = self.leaves_sent % signed.len();

@@ -82,8 +82,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         if self.cx.table.others() == 0 {
             self.send_rumor(rumor, Dest::Member(me));
         }
-        let owes_profile = self.queued_update(me).is_some_and(|(_, it)| it.owes_profile);
-        let whole_leave = self.whole_leave(rumor, owes_profile);
+        let queued = self.queued_update(me);
+        let whole_leave = queued.and_then(|(_, it)| self.whole_leave(rumor, it.owes_profile));
         self.dissemination.rumors.clear();
         self.dissemination.rumors.extend(whole_leave.into_iter().chain([rumor]));
         let targets = self.cx.sample(self.cx.config.fanout, |_| true);
@@ -121,15 +121,22 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
 
     /// Sends this node's record to the source of a message, by stream if only streams reach it.
     pub(crate) fn send_own_record_back(&mut self, source: &Source<P::Address>) {
-        let rumor = self.rumor(self.cx.table.me, 0);
+        let me = self.cx.table.me;
+        let rumor = self.rumor(me, 0);
         let back = Dest::Address(source.address);
-        if let Some(member) = source.member
-            && self.stream_fallback.only_streams_reach(self.cx, member)
-            && self.cx.table.lives_at(member, source.address)
-        {
-            self.cx.send_by_stream(back, Message::Gossip(&[rumor]), self.out);
-        } else {
-            self.send_rumor(rumor, back);
+        let member = source.member.filter(|&it| self.cx.table.lives_at(it, source.address));
+        let by_stream =
+            member.is_some_and(|it| self.stream_fallback.only_streams_reach(self.cx, it));
+        // A member that got the bare leave first would ignore the profile. Other addresses are not
+        // validated, so they get only the short form.
+        let queued = member.and(self.queued_update(me));
+        let whole_leave = queued.and_then(|(_, it)| self.whole_leave(rumor, it.owes_profile));
+        for rumor in whole_leave.into_iter().chain([rumor]) {
+            if by_stream {
+                self.cx.send_by_stream(back, Message::Gossip(&[rumor]), self.out);
+            } else {
+                self.send_rumor(rumor, back);
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use swim_core::{
     Options,
 };
 
-use crate::support::lone::{Lone, claim};
+use crate::support::lone::{Lone, alive, claim};
 use crate::support::{Cluster, ManualClock, addr, id, sized};
 
 #[test]
@@ -145,4 +145,18 @@ fn leave_carries_only_metadata_under_way() {
 fn leave_omits_metadata_that_overfills_a_datagram() {
     let options = Options { datagram_budget: 1_024, ..Options::default() };
     assert_eq!(metadata_in_leave(options, &"a".repeat(255), &"x".repeat(490), 0.0), [false]);
+}
+
+#[test]
+fn answer_to_outdated_alive_carries_last_metadata() {
+    let mut cluster = Cluster::converged(1, 12, Options::default());
+    cluster.run(10.0);
+    let incarnation = cluster.node(0).local_member().incarnation;
+    cluster.act(0, |it| it.try_update_metadata("phase".to_owned(), "retired".to_owned()).unwrap());
+    cluster.act(0, GossipProtocol::leave);
+    let updates = vec![MemberUpdate { incarnation, ..alive(0) }];
+    cluster.record();
+    cluster.act(0, |it| it.handle_message(addr(1), GossipMessage::Gossip { updates }));
+    let GossipMessage::Gossip { updates } = &cluster.sent()[0].message else { panic!() };
+    assert!(updates[0].state == MemberState::Left && updates[0].metadata.is_some());
 }
