@@ -31,7 +31,7 @@ fn objection(
     if agent.peers().any(|(it, time)| it.life.member == member && time > EXCHANGE_TIME) {
         return Some("denial of a peer");
     }
-    if is_known_to_peer(agent, member) {
+    if is_known_to_peer(agent, member, answer.is_stale) {
         return Some("denial of what a peer knows");
     }
     if question.name() == Some(Name::Web) && answer.is_stale {
@@ -54,7 +54,7 @@ fn objection(
 }
 
 /// Each agent counts the pause itself, so its own verdict may come before that of its peer.
-fn is_known_to_peer(agent: Agent<'_>, member: Member) -> bool {
+fn is_known_to_peer(agent: Agent<'_>, member: Member, is_stale: bool) -> bool {
     let gives = |peer: Agent<'_>| peer.time_while(|_, it| it.has_service_of(member));
     // A peer that is found after the join does not gossip its suspects again.
     let is_source = |peer: Agent<'_>| {
@@ -75,7 +75,8 @@ fn is_known_to_peer(agent: Agent<'_>, member: Member) -> bool {
         && agent.peers().any(|(peer, time)| {
             (is_due || is_source(peer))
                 && gives(peer).min(time) > EXCHANGE_TIME
-                && agent.is_informed_by(peer)
+                && peer.time_knowing() > EXCHANGE_TIME
+                && (!is_stale || agent.is_informed_by(peer))
                 && !was_away_from(peer, member)
         })
 }

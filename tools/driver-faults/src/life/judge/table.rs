@@ -86,7 +86,7 @@ impl Agent<'_> {
     }
 
     /// Returns for how long it has surely known the cluster.
-    fn time_knowing(self) -> Millis {
+    pub(super) fn time_knowing(self) -> Millis {
         let joined_for = self
             .time_while(|it, sample| it.first_contact().is_some() || sample.services().is_some());
         let old_for = joined_for.saturating_sub(self.plan.wait_in_touch());
