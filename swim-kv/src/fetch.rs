@@ -185,10 +185,13 @@ impl Fetcher {
 
     /// Asks the owner at once, because the member that was asked is too slow for the answer.
     pub(crate) fn handle_decline(&mut self, member: &str, from: &MemberId, now: Instant) {
-        if let Some(want) = self.wants.get_mut(member)
-            && want.asked.take_if(|(asked, _)| asked == from).is_some()
-        {
-            (want.due, want.tries, self.next) = (now, LINK_TRIES, Some(now));
+        let Some(want) = self.wants.get_mut(member) else { return };
+        if want.asked.as_ref().is_some_and(|(asked, _)| asked == from) {
+            want.asked = None;
+            // With these tries used up, the next one goes to the owner.
+            want.tries = LINK_TRIES;
+            want.due = now;
+            self.next = Some(now);
         }
     }
 

@@ -114,9 +114,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Answers an inquiry with a nack that shows whether this node's recent pings have failed.
-    /// Returns false instead if this node is a monitor without such a ping, and must ping first.
-    pub(super) fn answer_inquiry(
+    /// Answers an inquiry about `target` from this node's own pings, and returns true. Returns false
+    /// if this node monitors `target` but has not pinged it lately. The caller then relays a ping.
+    pub(super) fn try_answer_inquiry(
         &mut self,
         now: Time,
         source: &Source<P::Address>,
@@ -128,9 +128,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if self.must_monitor(now, target) && !self.detection.recent_pings.has_ping(now, target) {
             return false;
         }
-        let has_failed = self.has_fresh_failure(now, target);
-        // The mark of an inquiry makes the nack a report of a failed ping.
-        let seq = if has_failed { Seq::inquiry(number) } else { number };
+        // A plain nack shows only that this node is reachable. One whose number keeps the mark of
+        // an inquiry also reports that this node's own ping has failed.
+        let seq = if self.has_fresh_failure(now, target) { Seq::inquiry(number) } else { number };
         self.cx.transmit(back, Message::Nack { seq, relay: Some(me) }, self.out);
         true
     }

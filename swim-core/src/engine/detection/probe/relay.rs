@@ -120,7 +120,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let has_left = self.cx.table.state(target) == Some(MemberState::Left);
         if !has_left
             && let Some(number) = inquiry
-            && self.answer_inquiry(now, source, number, target)
+            && self.try_answer_inquiry(now, source, number, target)
         {
             return None;
         }
