@@ -95,7 +95,8 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         slot.node = None;
         slot.ended = Some(self.now);
         slot.outbox.clear();
-        let waiting = std::mem::take(&mut slot.inbox);
+        let mut waiting = std::mem::take(&mut slot.inbox);
+        waiting.append(&mut slot.streams);
         waiting.into_iter().for_each(|flight| self.drop_flight(flight));
         self.set_condition(node, Condition::Down);
     }
@@ -151,6 +152,9 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         }
         let outbox = std::mem::take(&mut self.slots[node.0 as usize].outbox);
         outbox.into_iter().for_each(|sent| self.send(node, sent));
+        if self.processor.is_some() {
+            return self.request_turn(node);
+        }
         let inbox = std::mem::take(&mut self.slots[node.0 as usize].inbox);
         inbox.into_iter().for_each(|flight| self.deliver(flight));
         self.schedule_wake(node);

@@ -87,6 +87,8 @@ pub(super) struct Slot<N, P> {
     pub(super) wake: Time,
     /// Packets that wait while the node cannot receive.
     pub(super) inbox: VecDeque<u32>,
+    /// Packets of streams that wait for a shared processor.
+    pub(super) streams: VecDeque<u32>,
     /// Packets that wait while the node cannot send.
     pub(super) outbox: Vec<Sent<P>>,
     pub(super) clock: Clock,
@@ -106,6 +108,7 @@ impl<N, P> Slot<N, P> {
             node: None,
             wake: NEVER,
             inbox: VecDeque::new(),
+            streams: VecDeque::new(),
             outbox: Vec::new(),
             clock: Clock::default(),
             cpu: None,

@@ -5,6 +5,7 @@ mod determinism;
 mod experiments;
 mod foca;
 mod leadership;
+mod overload;
 mod peaks;
 mod quic;
 mod reached;
