@@ -186,6 +186,16 @@ def faults() -> Entries:
         marked = run.cell("all marked everywhere", fault=row)
         yield Budget(table, row, {"seconds_until_degraded": marked})
 
+    run = sim("overload", is_slow=True)
+    for row, cause in [
+        ("half stand still", "pause"),
+        ("a split into halves", "partition"),
+        ("all start", "mass start"),
+    ]:
+        both = ("swim", "memberlist")
+        cells = [run.cell("least headroom", cause=cause, contender=it) for it in both]
+        yield Passage(f"| {row} |", cells, DETAILS)
+
     table, engine = "Lifeguard's anomalies", "swim-engine"
     run = sim("lifeguard --against swim", is_slow=True)
     deaths, sent = (run.cell(column, contender=engine) for column in ("FP", "bytes"))

@@ -62,6 +62,7 @@ impl<P: Profile> Engine<P> {
         }
         hash_text(&(&detection.crashes, &detection.suspicions.crashed), to);
         detection.path_health.fingerprint(now).hash(to);
+        detection.throttle.fingerprint(now).hash(to);
         if self.cx.has_listening_clock() {
             detection.receive_clock.fingerprint(now).hash(to);
         }

@@ -18,4 +18,5 @@ mod stream_fallback_limits;
 mod stream_fallback_per_member;
 mod successor;
 mod suspicion;
+mod throttle;
 mod tolerated_pause;

@@ -19,6 +19,8 @@ pub(crate) struct Lone {
     /// Messages that the node sent by a new stream.
     pub(crate) streamed: Vec<(u64, usize, GossipMessage)>,
     pub(crate) events: Vec<(u64, MemberEvent)>,
+    /// Milliseconds by which the node handles its timers late.
+    pub(crate) late_ms: u64,
     /// Milliseconds until a member answers a ping. A member without an entry does not answer.
     acks: BTreeMap<usize, u64>,
     /// Milliseconds until a member answers a ping by stream.
@@ -65,6 +67,7 @@ impl Lone {
             sent: Vec::new(),
             streamed: Vec::new(),
             events: Vec::new(),
+            late_ms: 0,
             acks: BTreeMap::new(),
             stream_acks: BTreeMap::new(),
             nacks: BTreeSet::new(),
@@ -216,6 +219,7 @@ impl Lone {
         let origin = self.clock.now() - Duration::from_micros(self.clock.micros());
         let wake = self.protocol.next_timeout().map_or(u64::MAX, |at| {
             u64::try_from(at.saturating_duration_since(origin).as_micros()).unwrap()
+                + self.late_ms * 1_000
         });
         let next = came.min(wake);
         self.clock.set(next.min(end).max(self.clock.micros()));

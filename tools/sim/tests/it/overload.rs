@@ -140,7 +140,7 @@ fn assert_detection(nodes: u32, silent: u32, limits: [f64; 4]) {
 
 #[test]
 fn late_observers_report_a_silent_host() {
-    // Late observers may take three times as long as they did when this was measured.
+    // Late observers may take three times as long as they would without a throttle.
     assert_detection(3, 1, [5.8, 3.0 * 9.3, 3.0 * 11.2, 3.0 * 9.1]);
     assert_detection(24, 1, [7.0, 3.0 * 39.5, 3.0 * 16.1, 3.0 * 11.3]);
 }
@@ -148,7 +148,8 @@ fn late_observers_report_a_silent_host() {
 #[test]
 #[ignore = "needs --release"]
 fn late_observers_report_a_mass_failure() {
-    assert_detection(60, 30, [11.8, 3.0 * 17.9, 3.0 * 25.8, 3.0 * 17.4]);
+    // Members whose packets wait too are throttled, and need several seconds for each silent host.
+    assert_detection(60, 30, [11.8, 3.0 * 17.9, 3.0 * 25.8, 100.0]);
 }
 
 #[test]
@@ -195,4 +196,13 @@ fn recovery(nodes: u32, trigger: Trigger, headroom: f64) -> Option<Recovery> {
 fn recovery_needs_headroom() {
     assert!(recovery(16, Trigger::Pause, 16.0).is_some_and(|it| it.seconds <= 12.0));
     assert!(recovery(16, Trigger::Pause, 0.5).is_none());
+}
+
+#[test]
+#[ignore = "needs --release"]
+fn overload_ends_with_its_cause() {
+    for trigger in [Trigger::Pause, Trigger::Partition, Trigger::MassStart] {
+        let run = recovery(100, trigger, 4.0);
+        assert!(run.is_some_and(|it| it.seconds <= 40.0), "{trigger:?}: {run:?}");
+    }
 }

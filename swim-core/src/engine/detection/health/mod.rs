@@ -6,3 +6,4 @@ pub(crate) mod local_health;
 pub(crate) mod own_outage;
 pub(crate) mod path_health;
 pub(crate) mod receive_clock;
+pub(crate) mod throttle;
