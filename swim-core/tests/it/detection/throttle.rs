@@ -63,9 +63,19 @@ fn throttled_node_answers_and_refutes_at_once() {
 }
 
 #[test]
-fn throttled_node_reports_only_the_silent_members() {
+fn leaving_node_is_not_throttled() {
     let mut lone = with_suspects(100, 100);
-    lone.run(150.0);
+    lone.run(3.0);
+    lone.protocol.leave();
+    lone.clear_log();
+    lone.run(0.9);
+    assert!(lone.gossip_about(0, MemberState::Left).len() >= 6);
+}
+
+#[test]
+fn throttle_ends_without_refutations() {
+    let mut lone = with_suspects(100, 100);
+    lone.run(22.0);
     let dead = (1..=60).filter(|&member| lone.state(member) == Some(MemberState::Dead));
     assert_eq!(Vec::from_iter(dead), Vec::from_iter(1..=SUSPECTS));
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use swim_core::{MemberIdx, MemberState, Options, Time};
 use swim_sim::contender::Contender;
-use swim_sim::network::Network;
+use swim_sim::network::{Latency, Network};
 use swim_sim::node::{Io, Node, Via};
 use swim_sim::nodes::whole::{WholeNode, WirePacket};
 use swim_sim::oracle::Oracle;
@@ -90,12 +90,16 @@ type Cluster = World<LateNode, Oracle>;
 
 /// Starts `nodes` members, of which the first `late` have this `timing`.
 fn cluster(nodes: u32, late: u32, timing: Timing, seed: u64) -> Cluster {
+    cluster_on(Network::default(), nodes, late, timing, seed)
+}
+
+fn cluster_on(network: Network, nodes: u32, late: u32, timing: Timing, seed: u64) -> Cluster {
     let make = move |me: MemberIdx, boot, seed| LateNode {
         node: WholeNode::new(&Options::lan(), me, boot, seed),
         timing: if me.0 < late { timing } else { Timing::Punctual },
         phase: seed % 1_000_000,
     };
-    let mut world = World::new(seed, Network::default(), make, Oracle::default());
+    let mut world = World::new(seed, network, make, Oracle::default());
     world.add_converged(nodes);
     run_until(&mut world, 20 * SECOND, |_| false);
     world
@@ -145,11 +149,22 @@ fn late_observers_report_a_silent_host() {
     assert_detection(24, 1, [7.0, 3.0 * 39.5, 3.0 * 16.1, 3.0 * 11.3]);
 }
 
+/// No ack is prompt here, so none ends a throttling.
+#[test]
+fn distant_late_observers_report_a_silent_host() {
+    for one_way in [SECOND / 100, SECOND / 10] {
+        for (timing, nearby) in [(Timing::Late, 39.5), (Timing::Tick, 16.1)] {
+            let network = Network::new(Latency::Fixed(one_way));
+            let seconds = detect(&mut cluster_on(network, 24, 24, timing, 1), 1);
+            assert!(seconds <= 3.0 * nearby, "{timing:?} at {one_way:?}: {seconds} s");
+        }
+    }
+}
+
 #[test]
 #[ignore = "needs --release"]
 fn late_observers_report_a_mass_failure() {
-    // Members whose packets wait too are throttled, and need several seconds for each silent host.
-    assert_detection(60, 30, [11.8, 3.0 * 17.9, 3.0 * 25.8, 100.0]);
+    assert_detection(60, 30, [11.8, 3.0 * 17.9, 3.0 * 25.8, 3.0 * 17.4]);
 }
 
 #[test]

@@ -15,12 +15,16 @@ use crate::time::Time;
 /// A wake-up is late from `1 / LATE` of the probe timeout. A fair scheduler delays a node with
 /// little work only that much, while it starves the suspects.
 const LATE: u32 = 10;
+/// A shorter delay is never late, because the timers of an idle system are that coarse.
+const LEAST_LATENESS: Duration = Duration::from_millis(20);
 /// A round trip below `1 / PROMPT` of the probe timeout shows that the processor has time.
 const PROMPT: u32 = 40;
 /// Number of probe intervals within which a second late wake-up counts, and for which it throttles.
 const LATE_INTERVALS: u32 = 5;
-/// Number of probe intervals after several suspects or a refutation in which lateness counts.
-const TROUBLE_INTERVALS: u32 = 30;
+/// Number of probe intervals in which lateness counts, after a second suspect or a refutation. An
+/// overload brings refutations again and again. Hosts that have really failed send none, so their
+/// report waits for this time and [`LATE_INTERVALS`] at most.
+const TROUBLE_INTERVALS: u32 = 10;
 /// Number of messages that each probe interval adds to the budget. An idle node sends two.
 const RATE: i64 = 4;
 /// The full budget. It is enough for the probes and the first gossip about one silent member.
@@ -31,6 +35,8 @@ const BURST: i64 = 32;
 pub(crate) struct Throttle {
     /// The last late wake-up, and the count of refuted suspicions then.
     last_late: Option<(Time, u64)>,
+    /// Whether there were several suspects at that wake-up, and it followed another late one.
+    had_suspects: bool,
     trouble_until: Time,
     until: Time,
     /// Negative if the last timer has sent more than was left.
@@ -61,10 +67,11 @@ impl<P: Profile> Engine<P> {
     #[inline]
     pub(crate) fn update_throttle(&mut self, now: Time) -> bool {
         let due = self.next_timeout().unwrap_or(now);
-        if now > due && now.since(due) >= self.cx.config.probe_timeout / LATE {
+        if now > due && now.since(due) >= LEAST_LATENESS.max(self.cx.config.probe_timeout / LATE) {
             self.record_late_wake_up(now, due);
         }
-        now < self.detection.throttle.until
+        // The gossip of a leave cannot wait, because the process is about to end.
+        now < self.detection.throttle.until && self.membership.leave.is_none()
     }
 
     /// Starts or extends the throttling, unless this wake-up ends a single pause. A node without
@@ -73,6 +80,7 @@ impl<P: Profile> Engine<P> {
     fn record_late_wake_up(&mut self, now: Time, due: Time) {
         let (interval, refuted) = (self.cx.config.probe_interval, self.cx.stats.refuted);
         let throttle = &mut self.detection.throttle;
+        let had_suspects = std::mem::take(&mut throttle.had_suspects);
         let Some((last, refuted_before)) = throttle.last_late.replace((now, refuted)) else {
             return;
         };
@@ -80,7 +88,8 @@ impl<P: Profile> Engine<P> {
         if !is_repeated || !self.cx.verifies_beyond_paper() {
             return;
         }
-        if self.detection.suspicions.suspects.len() > 1 || refuted > refuted_before {
+        throttle.had_suspects = self.detection.suspicions.suspects.len() > 1;
+        if (throttle.had_suspects && !had_suspects) || refuted > refuted_before {
             throttle.trouble_until = now + interval * TROUBLE_INTERVALS;
         }
         if now < throttle.trouble_until {
