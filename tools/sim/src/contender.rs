@@ -35,7 +35,7 @@ enum Kind {
     /// The bare engine.
     Engine(Box<Setup>),
     /// The crate foca.
-    Foca(Box<foca::Config>),
+    Foca { config: Box<foca::Config>, has_names: bool },
 }
 
 /// Measurement that runs with any implementation.
@@ -62,7 +62,7 @@ pub const ENGINE: &str = "swim-engine";
 /// Names of the contenders. There are two more kinds: `lifeguard-a2b4` is Lifeguard with other
 /// factors of the suspicion timeout, and `swim-without-quiet` is `swim-engine` without one
 /// mechanism.
-pub const NAMES: [&str; 12] = [
+pub const NAMES: [&str; 13] = [
     WHOLE,
     ENGINE,
     QUIC,
@@ -75,6 +75,7 @@ pub const NAMES: [&str; 12] = [
     "memberlist",
     "foca",
     "foca-5s",
+    "foca-names",
 ];
 
 /// Prefix of the names of contenders without one mechanism.
@@ -109,7 +110,7 @@ impl Contender {
             "buddy" => family(Mechanisms { buddy: true, ..base }),
             "lifeguard" => Setup::lifeguard(5, 6),
             "memberlist" => Setup::memberlist(),
-            "foca" => return Some(Self::foca(name, lan_config(n))),
+            "foca" | "foca-names" => return Some(Self::foca(name, lan_config(n))),
             "foca-5s" => {
                 let suspect_to_down_after = SAME_PAUSE;
                 return Some(Self::foca(
@@ -153,7 +154,8 @@ impl Contender {
     }
 
     fn foca(name: &str, config: foca::Config) -> Self {
-        Self { name: name.to_owned(), kind: Kind::Foca(Box::new(config)) }
+        let kind = Kind::Foca { config: Box::new(config), has_names: name == "foca-names" };
+        Self { name: name.to_owned(), kind }
     }
 
     fn engine(name: &str, setup: Setup) -> Self {
@@ -171,13 +173,13 @@ impl Contender {
         match self.kind {
             Kind::Whole(..) => n <= MAX_WHOLE_NODES,
             Kind::Engine(_) => true,
-            Kind::Foca(_) => n <= MAX_FOCA_NODES,
+            Kind::Foca { .. } => n <= MAX_FOCA_NODES,
         }
     }
 
     /// Returns true if the contender reports suspicions.
     pub fn reports_suspicions(&self) -> bool {
-        !matches!(self.kind, Kind::Foca(_))
+        !matches!(self.kind, Kind::Foca { .. })
     }
 
     /// Runs an experiment.
@@ -193,9 +195,10 @@ impl Contender {
                 let setup = setup.clone();
                 experiment.run(move |me, boot, seed| SwimNode::new(&setup, me, boot, seed), seed)
             }
-            Kind::Foca(config) => {
+            Kind::Foca { config, has_names } => {
+                let new = if *has_names { FocaNode::named } else { FocaNode::new };
                 let config = config.clone();
-                experiment.run(move |me, boot, seed| FocaNode::new(&config, me, boot, seed), seed)
+                experiment.run(move |me, boot, seed| new(&config, me, boot, seed), seed)
             }
         }
     }

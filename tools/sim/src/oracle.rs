@@ -1,6 +1,8 @@
 //! Records declared deaths, and whether the member was really down.
 
-use swim_core::{MemberIdx, MemberState, Time};
+use std::collections::{BTreeMap, BTreeSet};
+
+use swim_core::{Change, Incarnation, MemberIdx, MemberState, Time};
 
 use crate::node::{Io, Node};
 use crate::world::{Condition, Moment, Observer};
@@ -18,12 +20,42 @@ pub struct Death {
     pub observer: Condition,
     /// Condition of the declared member.
     pub subject: Condition,
+    /// Number of the incident, which the declarations of all nodes about one death share.
+    pub incident: u64,
 }
 
 impl Death {
     /// Returns true if the declared member was running without a fault.
     pub fn is_false(&self) -> bool {
         self.subject == Condition::Up
+    }
+}
+
+/// Returns the number of incidents that these declarations are about.
+pub fn incidents<'a>(deaths: impl Iterator<Item = &'a Death>) -> u64 {
+    deaths.map(|death| death.incident).collect::<BTreeSet<_>>().len() as u64
+}
+
+/// Groups the reports about one incarnation of a member. A count of the reports themselves would
+/// multiply each mistake of a protocol that gossips it by the size of the cluster.
+#[derive(Debug, Default)]
+struct Incidents {
+    count: u64,
+    numbers: BTreeMap<(u32, Incarnation), u64>,
+}
+
+impl Incidents {
+    /// Returns the number of the incident that a report starts or repeats.
+    fn report(&mut self, change: &Change) -> u64 {
+        *self.numbers.entry((change.member.0, change.incarnation)).or_insert_with(|| {
+            self.count += 1;
+            self.count
+        })
+    }
+
+    /// A node can withdraw its report without a new incarnation. The next report is then a new one.
+    fn withdraw(&mut self, change: &Change) {
+        self.numbers.remove(&(change.member.0, change.incarnation));
     }
 }
 
@@ -34,6 +66,8 @@ pub struct Oracle {
     pub deaths: Vec<Death>,
     /// Number of times that a live member became Suspect in a view.
     pub suspicions: u64,
+    suspected: Incidents,
+    died: Incidents,
     /// Members that take part in an anomaly, whose deaths are not false.
     anomalous: Vec<bool>,
 }
@@ -43,6 +77,12 @@ impl Oracle {
     pub fn clear(&mut self) {
         self.deaths.clear();
         self.suspicions = 0;
+        (self.suspected, self.died) = Default::default();
+    }
+
+    /// Returns the number of suspicions, each counted once however many views had it.
+    pub fn suspicion_incidents(&self) -> u64 {
+        self.suspected.count
     }
 
     /// Sets the members that take part in an anomaly, even between two faults.
@@ -77,15 +117,45 @@ impl<N: Node> Observer<N> for Oracle {
     fn node_called(&mut self, moment: Moment<'_>, at: MemberIdx, _: &N, io: &Io<N::Packet>) {
         for change in &io.changes {
             match change.new {
-                Some(MemberState::Suspect) => self.suspicions += 1,
+                Some(MemberState::Suspect) => {
+                    self.suspicions += 1;
+                    self.suspected.report(change);
+                }
+                Some(MemberState::Alive) => match change.old {
+                    Some(MemberState::Suspect) => self.suspected.withdraw(change),
+                    Some(MemberState::Dead) => self.died.withdraw(change),
+                    _ => {}
+                },
                 Some(MemberState::Dead) if change.old != Some(MemberState::Dead) => {
                     let of = change.member;
                     let observer = moment.truth.of(at).condition;
                     let subject = moment.truth.of(of).condition;
-                    self.deaths.push(Death { now: moment.now, at, of, observer, subject });
+                    let (now, incident) = (moment.now, self.died.report(change));
+                    self.deaths.push(Death { now, at, of, observer, subject, incident });
                 }
                 _ => {}
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use swim_core::{Cause, Reason};
+
+    use super::*;
+
+    fn about(member: u32, incarnation: Incarnation) -> Change {
+        let (member, cause) = (MemberIdx(member), Cause { by: None, reason: Reason::Rumor });
+        Change { member, old: None, hidden: false, new: None, incarnation, cause }
+    }
+
+    #[test]
+    fn reports_of_one_incarnation_are_one_incident() {
+        let mut incidents = Incidents::default();
+        let reports = [about(1, 7), about(2, 7), about(1, 8), about(1, 7)];
+        assert_eq!(reports.map(|it| incidents.report(&it)), [1, 2, 3, 1]);
+        incidents.withdraw(&about(1, 7));
+        assert_eq!(incidents.report(&about(1, 7)), 4);
     }
 }

@@ -9,7 +9,7 @@ use super::{Defaults, Flag, Scenario, Settings};
 use crate::contender::Experiment;
 use crate::network::{Latency, Network};
 use crate::node::Node;
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, incidents};
 use crate::report::{Cell, Report, Table};
 use crate::world::World;
 
@@ -54,6 +54,10 @@ pub struct HeldOutcome {
     pub false_deaths_by_healthy: u64,
     /// Deaths declared of members that pause.
     pub slow_deaths: u64,
+    /// The false deaths, each counted once however many members declared it.
+    pub false_incidents: u64,
+    /// The deaths of members that pause, counted in the same way.
+    pub slow_incidents: u64,
     /// Bytes sent per node and second, headers included.
     pub bytes: f64,
 }
@@ -87,10 +91,13 @@ impl Experiment for Held {
         let seconds = self.length.as_secs_f64() * f64::from(self.nodes);
         #[expect(clippy::cast_precision_loss, reason = "bytes per second")]
         let bytes = (world.traffic() - before).bytes() as f64 / seconds;
+        let of_slow = oracle.deaths.iter().filter(|death| oracle.is_anomalous(death.of));
         HeldOutcome {
             false_deaths: oracle.false_deaths().count() as u64,
             false_deaths_by_healthy: oracle.false_deaths_by_healthy().count() as u64,
-            slow_deaths: oracle.deaths.iter().filter(|d| oracle.is_anomalous(d.of)).count() as u64,
+            slow_deaths: of_slow.clone().count() as u64,
+            false_incidents: incidents(oracle.false_deaths()),
+            slow_incidents: incidents(of_slow),
             bytes,
         }
     }
@@ -125,6 +132,8 @@ fn held(settings: &Settings) -> Report {
         ("healthy declared dead", ""),
         ("by healthy members", ""),
         ("held declared dead", ""),
+        ("deaths of healthy", "incidents"),
+        ("deaths of held", "incidents"),
         ("sent", "B/s/node"),
     ];
     let mut table = Table::new("Members that pause", columns);
@@ -138,12 +147,14 @@ fn held(settings: &Settings) -> Report {
             mean(&runs, 1, |it| it.false_deaths as f64),
             mean(&runs, 1, |it| it.false_deaths_by_healthy as f64),
             mean(&runs, 0, |it| it.slow_deaths as f64),
+            mean(&runs, 1, |it| it.false_incidents as f64),
+            mean(&runs, 1, |it| it.slow_incidents as f64),
             mean(&runs, 0, |it| it.bytes),
         ]);
     }
     table.note(format!(
         "{}; {} s; 1 member in {SHARE} pauses every {} s. Deaths are summed over all \
-         observers.",
+         observers, but an incident counts once.",
         settings.runs(),
         settings.length.as_secs_f64(),
         PERIOD.as_secs()

@@ -10,7 +10,7 @@ use super::{Defaults, Flag, Scenario, Settings};
 use crate::contender::Experiment;
 use crate::network::{Network, Streams};
 use crate::node::Node;
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, incidents};
 use crate::report::{Cell, Report, Table};
 use crate::world::{Traffic, World};
 
@@ -62,6 +62,10 @@ pub struct LossOutcome {
     pub false_deaths: u64,
     /// Members that became suspect, counted once for each view.
     pub suspicions: u64,
+    /// The deaths, each counted once however many views had it.
+    pub death_incidents: u64,
+    /// The suspicions, counted in the same way.
+    pub suspicion_incidents: u64,
     /// Traffic of the run.
     pub traffic: Traffic,
     /// Length of the run times the number of nodes, in seconds.
@@ -101,6 +105,8 @@ impl Experiment for Loss {
         LossOutcome {
             false_deaths: world.observer.false_deaths().count() as u64,
             suspicions: world.observer.suspicions,
+            death_incidents: incidents(world.observer.false_deaths()),
+            suspicion_incidents: world.observer.suspicion_incidents(),
             traffic: world.traffic() - before,
             node_seconds: f64::from(self.nodes) * self.length.as_secs_f64(),
         }
@@ -171,7 +177,9 @@ fn loss(settings: &Settings) -> Report {
         ("nodes", ""),
         ("contender", ""),
         ("live declared dead", ""),
+        ("false deaths", "incidents"),
         ("suspicions", ""),
+        ("false suspicions", "incidents"),
         ("datagrams", "1/s/node"),
         ("sent", "B/s/node"),
     ];
@@ -182,7 +190,9 @@ fn loss(settings: &Settings) -> Report {
             Cell::count(trial.nodes.into()),
             trial.contender.name.clone().into(),
             mean(runs, 1, |it| it.false_deaths as f64),
+            mean(runs, 1, |it| it.death_incidents as f64),
             trial.suspicions(mean(runs, 0, |it| it.suspicions as f64)),
+            trial.suspicions(mean(runs, 0, |it| it.suspicion_incidents as f64)),
             mean(runs, 2, |it| it.datagrams()),
             mean(runs, 0, |it| it.bytes()),
         ]);
@@ -197,7 +207,7 @@ fn loss(settings: &Settings) -> Report {
 fn note_conditions(table: &mut Table, settings: &Settings) {
     table.note(format!(
         "{}; {} s after 20 s of warm-up; profile {}. Each observer that suspects or declares dead \
-         counts; all members are up. Bytes include headers.",
+         counts, but an incident counts once; all members are up. Bytes include headers.",
         settings.runs(),
         settings.length.as_secs_f64(),
         settings.profile.name()

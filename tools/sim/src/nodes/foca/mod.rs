@@ -82,10 +82,18 @@ pub fn lan_config(expected: u32) -> Config {
 }
 
 impl FocaNode {
-    /// Creates a node without members.
+    /// Creates a node without members. Its identity is an address and a counter.
     pub fn new(config: &Config, me: MemberIdx, boot: u32, seed: u64) -> Self {
-        let period = config.probe_period;
-        let id = FocaId::new(me, boot);
+        Self::with_identity(config, FocaId::new(me, boot, false), seed)
+    }
+
+    /// Creates a node whose identity also has the name that a node of swim would have.
+    pub fn named(config: &Config, me: MemberIdx, boot: u32, seed: u64) -> Self {
+        Self::with_identity(config, FocaId::new(me, boot, true), seed)
+    }
+
+    fn with_identity(config: &Config, id: FocaId, seed: u64) -> Self {
+        let (me, period) = (id.member(), config.probe_period);
         let view = View::new(&id);
         let rng = SmallRng::seed_from_u64(seed);
         Self {
@@ -133,7 +141,7 @@ impl FocaNode {
         let me = self.me;
         for &seed in seeds.iter().filter(|seed| **seed != me) {
             // The seed answers at this address, whatever its identity is now.
-            let id = FocaId::new(seed, 1);
+            let id = FocaId::new(seed, 1, self.foca.identity().has_name());
             self.call_foca(now, io, |foca, sink| foca.announce(id, sink));
         }
     }
@@ -181,7 +189,9 @@ impl Node for FocaNode {
     fn preload(&mut self, now: Time, members: &[(MemberIdx, u32)], io: &mut Io<Vec<u8>>) {
         let me = self.me;
         let others = members.iter().filter(|(member, _)| *member != me);
-        let alive = others.map(|&(member, boot)| Member::alive(FocaId::new(member, boot)));
+        let has_name = self.foca.identity().has_name();
+        let alive =
+            others.map(|&(member, boot)| Member::alive(FocaId::new(member, boot, has_name)));
         let phase = self.phase;
         self.call_foca(now, io, |foca, sink| {
             sink.late = phase;

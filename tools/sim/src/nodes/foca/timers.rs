@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn indirect_probe_fires_before_the_next_probe() {
-        let probed_id = FocaId::new(MemberIdx(1), 1);
+        let probed_id = FocaId::new(MemberIdx(1), 1, false);
         let indirect = Timer::SendIndirectProbe { probed_id, token: 0 };
         let mut timers = Timers::default();
         timers.set(Time(5), Timer::PeriodicGossip(0));

@@ -10,7 +10,7 @@ use super::identity::FocaId;
 pub(super) struct View {
     me: MemberIdx,
     reported: Vec<Option<MemberState>>,
-    /// Sum of the hashes of all live names.
+    /// Sum of the hashes of all live members.
     pub(super) hash: u64,
     pub(super) rejoins: u64,
     pub(super) defunct: u64,
@@ -19,7 +19,7 @@ pub(super) struct View {
 impl View {
     /// Creates the view of a node that knows only itself.
     pub(super) fn new(me: &FocaId) -> Self {
-        let hash = name_hash(&me.name);
+        let hash = member_hash(me.member());
         Self { me: me.member(), reported: Vec::new(), hash, rejoins: 0, defunct: 0 }
     }
 
@@ -46,7 +46,7 @@ impl View {
 
     /// Removes the node itself from the live members.
     pub(super) fn left(&mut self, me: &FocaId) {
-        self.hash = self.hash.wrapping_sub(name_hash(&me.name));
+        self.hash = self.hash.wrapping_sub(member_hash(me.member()));
     }
 
     fn is_live(&self, member: MemberIdx) -> bool {
@@ -63,7 +63,7 @@ impl View {
             self.reported.resize(at + 1, None);
         }
         let old = self.reported[at].replace(new);
-        let hash = name_hash(&id.name);
+        let hash = member_hash(member);
         match (old.is_some_and(MemberState::is_live), new.is_live()) {
             (false, true) => self.hash = self.hash.wrapping_add(hash),
             (true, false) => self.hash = self.hash.wrapping_sub(hash),
@@ -74,9 +74,9 @@ impl View {
     }
 }
 
-/// Hashes a name: FNV-1a, with the bits mixed so that different sets of names have different sums.
-fn name_hash(name: &str) -> u64 {
-    let fnv = name.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+/// Hashes a member: FNV-1a, with the bits mixed so that different sets have different sums.
+fn member_hash(member: MemberIdx) -> u64 {
+    let fnv = member.0.to_le_bytes().into_iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     });
     let mixed = (fnv ^ (fnv >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -91,9 +91,9 @@ mod tests {
 
     #[test]
     fn renewed_member_keeps_its_state() {
-        let id = FocaId::new(MemberIdx(3), 1);
+        let id = FocaId::new(MemberIdx(3), 1, false);
         let renewed = id.renew().expect("always");
-        let mut view = View::new(&FocaId::new(MemberIdx(0), 1));
+        let mut view = View::new(&FocaId::new(MemberIdx(0), 1, false));
         let own_hash = view.hash;
         let mut notify = |notification| {
             let change = view.notified(&notification).map(|it| (it.old, it.new, it.incarnation));
