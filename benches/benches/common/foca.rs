@@ -1,6 +1,7 @@
-//! The crate foca as a [`Node`]: identities of name and address, postcard, and the LAN
-//! configuration for the size of the cluster. Its runtime counts, and keeps the repeating timers.
+//! The crate foca as a [`Node`], with postcard and the LAN configuration for the size of the
+//! cluster. Its runtime counts, and keeps the repeating timers.
 
+use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -11,24 +12,48 @@ use foca::{
 };
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use swim_benches::{MemberVersion, Node, Wire, address, name, node_at};
 
-/// Identity as a user of foca would choose it.
+/// The name in an identity.
+pub(crate) trait Name: Debug + Clone + Eq + Serialize + DeserializeOwned + 'static {
+    /// The column of foca with such names.
+    const COLUMN: &'static str;
+
+    fn of(node: usize) -> Self;
+}
+
+/// No name, as in foca's own example. The identity then has a fixed size, which is fastest.
+impl Name for () {
+    const COLUMN: &'static str = "foca without names";
+
+    fn of(_: usize) {}
+}
+
+/// The names that the members of swim have.
+impl Name for String {
+    const COLUMN: &'static str = "foca with names";
+
+    fn of(node: usize) -> Self {
+        name(node)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Id {
-    name: String,
+pub(crate) struct Id<N> {
+    name: N,
     addr: SocketAddr,
     bump: u64,
 }
 
-impl Id {
+impl<N: Name> Id<N> {
     fn new(node: usize) -> Self {
-        Self { name: name(node), addr: address(node), bump: 0 }
+        Self { name: N::of(node), addr: address(node), bump: 0 }
     }
 }
 
-impl Identity for Id {
+impl<N: Name> Identity for Id<N> {
     type Addr = SocketAddr;
 
     fn renew(&self) -> Option<Self> {
@@ -45,29 +70,44 @@ impl Identity for Id {
 }
 
 /// Receiver of the effects.
-#[derive(Debug, Default)]
-struct Sink {
+#[derive(Debug)]
+struct Sink<N> {
     wire: Wire,
     notified: u64,
-    probe: Option<Timer<Id>>,
-    indirect: Option<Timer<Id>>,
-    gossip: Option<Timer<Id>>,
-    announce: Option<Timer<Id>>,
-    announce_down: Option<Timer<Id>>,
+    probe: Option<Timer<Id<N>>>,
+    indirect: Option<Timer<Id<N>>>,
+    gossip: Option<Timer<Id<N>>>,
+    announce: Option<Timer<Id<N>>>,
+    announce_down: Option<Timer<Id<N>>>,
 }
 
-impl Runtime<Id> for &mut Sink {
-    fn notify(&mut self, notification: Notification<'_, Id>) {
+impl<N> Default for Sink<N> {
+    fn default() -> Self {
+        let [probe, indirect, gossip, announce, announce_down] = [const { None }; 5];
+        Self {
+            wire: Wire::default(),
+            notified: 0,
+            probe,
+            indirect,
+            gossip,
+            announce,
+            announce_down,
+        }
+    }
+}
+
+impl<N: Name> Runtime<Id<N>> for &mut Sink<N> {
+    fn notify(&mut self, notification: Notification<'_, Id<N>>) {
         std::hint::black_box(notification);
         self.notified += 1;
     }
 
-    fn send_to(&mut self, to: Id, data: &[u8]) {
+    fn send_to(&mut self, to: Id<N>, data: &[u8]) {
         std::hint::black_box(to);
         self.wire.send(data);
     }
 
-    fn submit_after(&mut self, timer: Timer<Id>, _: Duration) {
+    fn submit_after(&mut self, timer: Timer<Id<N>>, _: Duration) {
         let kept = match timer {
             Timer::ProbeRandomMember(_) => &mut self.probe,
             Timer::SendIndirectProbe { .. } => &mut self.indirect,
@@ -81,9 +121,9 @@ impl Runtime<Id> for &mut Sink {
 }
 
 /// One node of foca.
-pub(crate) struct Foca {
-    foca: foca::Foca<Id, PostcardCodec, SmallRng, NoCustomBroadcast>,
-    sink: Sink,
+pub(crate) struct Foca<N: Name> {
+    foca: foca::Foca<Id<N>, PostcardCodec, SmallRng, NoCustomBroadcast>,
+    sink: Sink<N>,
     buffer: Vec<u8>,
     gossips_views: bool,
     second: u64,
@@ -95,24 +135,24 @@ const TICKS: u32 = 5;
 const ANNOUNCE: u64 = 30;
 const ANNOUNCE_DOWN: u64 = 65;
 
-impl Foca {
-    fn fire(&mut self, timer: Option<Timer<Id>>) {
+impl<N: Name> Foca<N> {
+    fn fire(&mut self, timer: Option<Timer<Id<N>>>) {
         self.wake_ups += 1;
         let timer = timer.expect("armed when the first member came");
         self.foca.handle_timer(timer, &mut self.sink).expect("a timer of its own");
     }
 
     /// Returns the header of the datagram sent last.
-    fn last(&self) -> Header<Id> {
+    fn last(&self) -> Header<Id<N>> {
         PostcardCodec.decode_header(&self.sink.wire.last[..]).expect("its own datagram")
     }
 }
 
-fn alive((member, version): MemberVersion) -> Member<Id> {
+fn alive<N: Name>((member, version): MemberVersion) -> Member<Id<N>> {
     Member::new(Id::new(member), version as Incarnation, State::Alive)
 }
 
-fn encode(header: &Header<Id>, members: &[Member<Id>], packet: &mut Vec<u8>) {
+fn encode<N: Name>(header: &Header<Id<N>>, members: &[Member<Id<N>>], packet: &mut Vec<u8>) {
     packet.clear();
     PostcardCodec.encode_header(header, &mut *packet).expect("room");
     packet.extend((members.len() as u16).to_be_bytes());
@@ -121,7 +161,7 @@ fn encode(header: &Header<Id>, members: &[Member<Id>], packet: &mut Vec<u8>) {
     }
 }
 
-fn from(node: usize, message: Message<Id>, updates: &[MemberVersion]) -> Vec<u8> {
+fn from<N: Name>(node: usize, message: Message<Id<N>>, updates: &[MemberVersion]) -> Vec<u8> {
     let (src, dst) = (Id::new(node), Id::new(0));
     let header = Header { src, src_incarnation: 0, dst, message };
     let members: Vec<_> = updates.iter().copied().map(alive).collect();
@@ -130,15 +170,15 @@ fn from(node: usize, message: Message<Id>, updates: &[MemberVersion]) -> Vec<u8>
     packet
 }
 
-impl Node for Foca {
-    const NAME: &'static str = "foca";
+impl<N: Name> Node for Foca<N> {
+    const NAME: &'static str = N::COLUMN;
     const VERSIONS: u32 = Incarnation::MAX as u32 - 1;
-    type Decoded = (Header<Id>, Vec<Member<Id>>);
+    type Decoded = (Header<Id<N>>, Vec<Member<Id<N>>>);
 
     fn view(n: usize) -> Vec<u8> {
         let mut view = Vec::new();
         for member in 1..=n {
-            PostcardCodec.encode_member(&alive((member, 0)), &mut view).expect("room");
+            PostcardCodec.encode_member(&alive::<N>((member, 0)), &mut view).expect("room");
         }
         view
     }
@@ -165,7 +205,7 @@ impl Node for Foca {
     }
 
     fn ping(&self, member: usize, updates: &[MemberVersion]) -> Vec<u8> {
-        from(member, Message::Ping(77), updates)
+        from::<N>(member, Message::Ping(77), updates)
     }
 
     fn receive(&mut self, _: usize, datagram: &[u8]) {
@@ -186,7 +226,7 @@ impl Node for Foca {
 
     fn ack(&mut self) -> Vec<u8> {
         match self.last().message {
-            Message::Ping(number) => from(self.pinged(), Message::Ack(number), &[]),
+            Message::Ping(number) => from::<N>(self.pinged(), Message::Ack(number), &[]),
             other => unreachable!("{other:?} is no ping"),
         }
     }

@@ -7,7 +7,8 @@ use swim_benches::member::{Agent, Swim};
 use swim_benches::{Harness, Node, Operation};
 use swim_compare::{Cell, Group};
 
-use self::foca::Foca;
+/// foca at its fastest. Only the bench `table` also runs it with names.
+type Foca = foca::Foca<()>;
 
 /// Maximum cluster size for foca. Filling it takes n^2 steps.
 const MAX_FOCA_NODES: usize = 10_000;

@@ -13,12 +13,16 @@ use crate::timing::{Run, cpu_time, median, medians, medians_of_long_runs};
 
 /// The first columns of a row.
 pub(crate) const OURS: [&str; 3] = ["`NodeCore`", "agent", "agent with metadata"];
-/// The further columns.
+/// The further columns. The second is [`NAMED_FOCA`].
 pub(crate) const PEERS: &[&str] = &[
-    Foca::NAME,
+    Foca::<()>::NAME,
+    Foca::<String>::NAME,
     #[cfg(feature = "memberlist")]
     Memberlist::NAME,
 ];
+
+/// The place of foca with names among the figures of a row.
+pub(crate) const NAMED_FOCA: usize = OURS.len() + 1;
 
 /// Amount of measurements.
 pub(crate) struct Effort {
@@ -68,7 +72,8 @@ fn of_size(each: Duration, n: usize) -> Vec<Row> {
     // over. The peers take too long to fill.
     let ours = || [subject::<Swim>(n), subject::<Agent>(n), subject::<TaggedAgent>(n)];
     let mut peers = [
-        subject::<Foca>(n),
+        subject::<Foca<()>>(n),
+        subject::<Foca<String>>(n),
         #[cfg(feature = "memberlist")]
         subject::<Memberlist>(n),
     ];
@@ -152,7 +157,8 @@ fn learning(each: Duration, n: usize, joins: bool) -> Vec<f64> {
         learner::<Swim>(n, joins),
         learner::<Agent>(n, joins),
         learner::<TaggedAgent>(n, joins),
-        learner::<Foca>(n, joins),
+        learner::<Foca<()>>(n, joins),
+        learner::<Foca<String>>(n, joins),
         // It always queues what it learns. With `joins`, the time would include sending all that.
         #[cfg(feature = "memberlist")]
         learner::<Memberlist>(n, false),

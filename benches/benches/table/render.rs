@@ -1,6 +1,6 @@
 //! Formats the figures as Markdown.
 
-use crate::measure::{OURS, PEERS, Row};
+use crate::measure::{NAMED_FOCA, OURS, PEERS, Row};
 
 /// Returns the table of all figures.
 pub(crate) fn figures(rows: &[Row]) -> String {
@@ -20,9 +20,10 @@ pub(crate) fn ratios(rows: &[Row], sizes: &[usize]) -> String {
         "Relative to the fastest peer among {} members, so swim is faster below 1. \
          Peers have their initials: {}.\n\n",
         slashed(sizes.iter().map(usize::to_string)),
-        PEERS.join(", "),
+        PEERS.join("; "),
     );
-    text += &heading(&[&["operation"][..], &OURS, &["fastest peer"]].concat());
+    let last = ["fastest peer", "agent, relative to foca with names"];
+    text += &heading(&[&["operation"][..], &OURS, &last].concat());
     for rows in by_operation(rows).into_iter().filter(|rows| rows[0].is_time) {
         let peers: Option<Vec<_>> = rows.iter().copied().map(fastest_peer).collect();
         let Some(peers) = peers else { continue };
@@ -32,6 +33,7 @@ pub(crate) fn ratios(rows: &[Row], sizes: &[usize]) -> String {
             cells.push(slashed(ratios.map(ratio)));
         }
         cells.push(slashed(peers.iter().map(|(name, _)| name[..1].to_owned())));
+        cells.push(slashed(rows.iter().map(|row| ratio(row.figures[1] / row.figures[NAMED_FOCA]))));
         text += &line(&cells);
     }
     text + "\n† Unequal work. docs/internals/measurements.md explains that, and the columns.\n"
