@@ -104,6 +104,7 @@ class Comparison:
         sizes = [memory(agent) for agent in self.agents.values()]
         self.row(f"resident memory, idle for {settle + measured} s", span([s[0] for s in sizes], "MiB"))
         self.row("proportional share of it (PSS)", span([s[1] for s in sizes], "MiB"))
+        self.row("not shared (anonymous)", span([s[3] for s in sizes], "MiB"))
         self.row("processor time, idle", span(spent, "ms per minute", 0))
         self.row("threads", str(max(s[2] for s in sizes)))
         self.row("binary, stripped", f"{stripped(self.kind.binary, self.kind.directory):.1f} MiB")
@@ -198,15 +199,15 @@ def cpu(agent):
 
 
 def memory(agent):
-    """Returns resident and proportional MiB, and the number of threads."""
+    """Returns resident and proportional MiB, the number of threads, and anonymous MiB."""
     pid, sizes = agent.pid, {}
     for path in (f"/proc/{pid}/smaps_rollup", f"/proc/{pid}/status"):
         with open(path, encoding="ascii", errors="replace") as f:
             for line in f:
                 words = line.split()
-                if words[0] in ("Rss:", "Pss:", "Threads:"):
+                if words[0] in ("Rss:", "Pss:", "Threads:", "Anonymous:"):
                     sizes[words[0]] = int(words[1])
-    return sizes["Rss:"] / 1024, sizes["Pss:"] / 1024, sizes["Threads:"]
+    return sizes["Rss:"] / 1024, sizes["Pss:"] / 1024, sizes["Threads:"], sizes["Anonymous:"] / 1024
 
 
 def stripped(binary, directory):

@@ -120,7 +120,7 @@ def measure_swim(lab: Lab) -> None:
 def measure_consul(lab: Lab) -> None:
     api = f"{CONSUL}:8500"
     flags = [f"-bind={CONSUL}", f"-client={CONSUL}", "-data-dir=data", "-bootstrap"]
-    flags += ["-hcl=disable_update_check=true", "-hcl=dns_config{allow_stale=true}"]
+    flags += ["-hcl=disable_update_check=true", "-hcl=dns_config{allow_stale=true use_cache=true}"]
     flags += ["-server", "-log-level=err"]
     server = lab.start("consul", [*FIRST_CORE, lab.program, "agent", *flags])
     wait("Consul leads", lambda: call(api, "/v1/status/leader"), ignore=(OSError, Failure))

@@ -2,11 +2,11 @@
 """Measures the CPU time and the wake-ups of idle members of swim, foca, chitchat and Serf.
 
     cargo build --release && cargo build --profile bench -p swim-idle
-    tools/scripts/idle.py [--members 5 30] [--seconds 60] [--rounds 3]
+    tools/scripts/idle.py [--members 5 30] [--seconds 60] [--rounds 3] [--kinds agent serf]
 
 Each host is a network namespace with one process of each kind. All run at once, so other work on
 the machine affects them alike. A wake-up is a voluntary context switch of any thread.
-Needs network namespaces and Debian's package `serf`.
+Needs network namespaces, and `serf` on the search path: compare_serf.py says how to unpack it.
 """
 
 from __future__ import annotations
@@ -129,15 +129,17 @@ def main() -> None:
     parser.add_argument("--members", type=int, nargs="+", default=[5, 30])
     parser.add_argument("--seconds", type=float, default=60, help="of one round")
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--kinds", nargs="+", choices=KINDS, default=list(KINDS))
     args = parser.parse_args()
-    for program in (args.binary, args.libraries):
+    needed = {args.binary if it == "agent" else args.libraries for it in args.kinds if it != "serf"}
+    for program in needed:
         if not program.exists():
             parser.error(f"{program} is missing: the top of this script says how to build it")
-    sandbox.isolate("serf", "setsid")
+    sandbox.isolate("setsid", *{"serf"}.intersection(args.kinds))
     with Lab(args.binary) as lab:
         network, libraries = Network(), args.libraries.absolute()
         groups = [make_hosts(network, count) for count in args.members]
-        clusters = [Cluster(lab, libraries, kind, hosts) for hosts in groups for kind in KINDS]
+        clusters = [Cluster(lab, libraries, it, hosts) for hosts in groups for it in args.kinds]
         for cluster in clusters:
             wait(f"all members of {cluster.kind} know each other", cluster.is_complete, step=1)
         time.sleep(SETTLE)
