@@ -26,10 +26,11 @@ def entries() -> Entries:
     """All passages and budgets."""
     yield from verdicts()
     yield from peaks()
-    yield from foca()
+    yield from rivals()
     yield from leader()
     yield from blocked_udp()
     yield from faults()
+    yield from papers()
     yield from joins()
     yield from events()
     yield from keys()
@@ -97,31 +98,61 @@ def peaks() -> Entries:
         yield Passage(f"| {hosts} of {nodes:,} |", found, DETAILS)
 
 
-def foca() -> Entries:
-    def both(run: Command, column: str, **where: object) -> list[Figure]:
-        return [run.cell(column, contender=it, **where) for it in ("swim", "foca-5s")]
+def rivals() -> Entries:
+    contenders = ("swim", "memberlist", "foca", "foca-5s")
 
-    crash = sim("crash --nodes 100 --seeds 100 --against foca-5s,foca", is_slow=True)
-    yield Passage("| time until all report it |", [None, crash.cell("all", contender="foca-5s")])
-    yield Passage("(`--against foca`), foca needs", [crash.cell("all", contender="foca")])
+    def beside(scenario: str) -> Command:
+        return sim(f"{scenario} --against memberlist,foca,foca-5s", is_slow=True)
 
-    run = sim("held --nodes 64 --seeds 3 --length 160s --against foca-5s", is_slow=True)
-    for row, pause in [("every 32 s.", 5), ("pause for 8 s.", 8)]:
-        deaths = both(run, "held declared dead", held="the process", pause=pause)
-        yield Passage(f"{row} | reports of their death |", deaths)
-    short, long = (both(run, "by healthy members", held="its packets", pause=it) for it in (8, 16))
-    yield Passage("about healthy ones |", [short[0], long[0], short[1], long[1]])
+    def each(run: Command, column: str, **where: object) -> list[Figure]:
+        return [run.cell(column, contender=it, **where) for it in contenders]
 
-    run = sim("loss --loss 0.2 --against foca-5s,foca", is_slow=True)
-    deaths = both(run, "live declared dead")
-    yield Passage("for 10 minutes. | false deaths |", [*deaths, *both(run, "sent")])
-    yield Passage("packet loss; both tolerate pauses of 5 s |", deaths, "README.md")
-    yield Passage("silent host, and has", [run.cell("live declared dead", contender="foca")])
+    crash = beside("crash --nodes 100 --seeds 100")
+    yield Passage("| time until all report it |", [None, *each(crash, "all")[1:]])
 
-    idle = both(sim("steady --nodes 100 --length 900s --against foca-5s"), "sent")
-    yield Passage("two datagrams a second, which are", idle[:1])
-    yield Passage("and foca sends", idle[1:])
-    yield Passage("in any cluster size |", idle, "README.md")
+    run = beside("held --nodes 64 --seeds 3 --length 160s")
+    for pause in (5, 8, 12):
+        deaths = each(run, "deaths of held", held="the process", pause=pause)
+        yield Passage(f"{pause} s. | their deaths |", deaths)
+    deaths = each(run, "deaths of healthy", held="its packets", pause=16)
+    yield Passage("| deaths of other members |", deaths)
+
+    run = beside("loss --loss 0.2")
+    yield Passage("for 10 minutes. | false deaths |", each(run, "false deaths"))
+    suspicions = each(run, "false suspicions")[:2]
+    yield Passage("| false suspicions |", suspicions)
+    yield Passage("at 20 % packet loss |", suspicions, "README.md")
+    yield Passage("| | | traffic of each |", each(run, "sent"))
+
+    options = "--seeds 1 --length 900s --against foca,foca-names"
+    runs = [sim(f"steady --nodes {n} {options}", is_slow=n > 100) for n in (10, 100, 1000)]
+    swim, foca, named = (
+        [run.cell("sent", contender=it) for run in runs] for it in ("swim", "foca", "foca-names")
+    )
+    yield Passage("among 1,000 | |---|---|---|---| | swim |", swim)
+    yield Passage("| foca without names |", foca)
+    yield Passage("| foca with names |", named)
+    yield Passage("among 10 / 100 / 1,000 |", [swim[1], *foca], "README.md")
+
+
+def papers() -> Entries:
+    run = sim("load --nodes 56", is_slow=True)
+    for after, column in [("in a period |", "sent, mean"), ("have an update |", "50 % suspect it")]:
+        found = [run.cell(column, contender=it) for it in ("swim2002", "swim")]
+        yield Passage(after, [None, *found])
+
+    engine = "swim-engine"
+    run = sim("lifeguard --against swim", is_slow=True)
+    yield Passage("lifeguard` | false positives | 1.53 % |", [run.cell("FP 2", contender=engine)])
+    yield Passage("| bytes sent | 98 % |", [run.cell("bytes", contender=engine)])
+    median, tail = (run.cell(f"first, {it}", contender=engine) for it in ("median", "99 %"))
+    yield Budget(
+        "Lifeguard's anomalies", "seconds until the first report", {"median": median, "p99": tail}
+    )
+    run = sim("lifeguard --quick --against lifeguard")
+    for row, column in [("false positives", "FP 2"), ("bytes sent", "bytes")]:
+        found = [run.cell(column, contender=it) for it in ("lifeguard", engine)]
+        yield Passage(f"| {row} | not measured |", found)
 
 
 def leader() -> Entries:
@@ -195,16 +226,6 @@ def faults() -> Entries:
         both = ("swim", "memberlist")
         cells = [run.cell("least headroom", cause=cause, contender=it) for it in both]
         yield Passage(f"| {row} |", cells, DETAILS)
-
-    table, engine = "Lifeguard's anomalies", "swim-engine"
-    run = sim("lifeguard --against swim", is_slow=True)
-    deaths, sent = (run.cell(column, contender=engine) for column in ("FP", "bytes"))
-    yield Passage("bare engines report", [deaths, sent], DETAILS)
-    median, tail = (run.cell(f"first, {it}", contender=engine) for it in ("median", "99 %"))
-    yield Budget(table, "seconds until the first report", {"median": median, "p99": tail})
-    run = sim("lifeguard --quick")
-    deaths, sent = (run.cell(column, contender=engine) for column in ("FP", "bytes"))
-    yield Budget(table, "among 32", {"false_deaths": deaths, "percent_of_bytes": sent})
 
 
 def joins() -> Entries:
