@@ -57,7 +57,9 @@ fn protocol() -> String {
 fn manual_has_the_reference_of_the_table() {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     if package.join("Cargo.toml.orig").exists() {
-        return eprintln!("SKIPPED: a package does not have the manual");
+        // The test harness would hide the output of `eprintln!`.
+        let line = "SKIPPED: manual_has_the_reference_of_the_table: a package has no manual\n";
+        return std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
     }
     let path = package.join("../docs/reference/configuration.md");
     let page = fs::read_to_string(&path).unwrap().replace("\r\n", "\n");

@@ -23,7 +23,9 @@ use prost_types::{DescriptorProto, FieldDescriptorProto};
 fn generated_code_matches_the_schema() {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     if package.join("Cargo.toml.orig").exists() {
-        return println!("SKIPPED: a package does not have the schema");
+        // The test harness would hide the output of `println!`.
+        let line = "SKIPPED: generated_code_matches_the_schema: a package has no schema\n";
+        return std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
     }
     let files =
         protox::compile(["swim/v1/swim.proto"], [package.join("../proto")]).expect("a schema");
