@@ -80,7 +80,8 @@ export class Detail {
         : [memberFacts(member), metadataSection(member)];
       if (instances.length > 0) parts.splice(1, 0, servicesSection(instances));
       if (keys.entries.length > 0) parts.push(keysSection(keys));
-      parts.push(historySection([...changes, ...history].sort((a, b) => Date.parse(b.time) - Date.parse(a.time))));
+      const entries = [...changes, ...history].sort((a, b) => Date.parse(b.time) - Date.parse(a.time));
+      parts.push(historySection(entries, name === details.agent));
     } catch (error) {
       const unknown = error instanceof ErrorResponse && error.status === 404;
       parts = [unknown ? notice('This agent knows no member with this name.')
@@ -177,20 +178,20 @@ function keysSection({ entries, total }) {
   return el('section', {}, el('h3', {}, 'Keys and values'), el('dl', {}, ...rows), ...more);
 }
 
-function historySection(history) {
+function historySection(history, isOwn) {
   const title = el('h3', {}, 'History');
   if (history.length === 0) {
     return el('section', {}, title, el('p', { class: 'muted' }, 'No events since the agent started, or they are no longer stored.'));
   }
-  return el('section', {}, title, el('ol', { class: 'history' }, ...history.map(historyEntry)));
+  return el('section', {}, title, el('ol', { class: 'history' }, ...history.map((event) => historyEntry(event, isOwn))));
 }
 
-function historyEntry(event) {
+function historyEntry(event, isOwn) {
   const newAddress = event.old_address ? [`, from ${event.old_address} to ${event.address}`] : [];
   let text;
   if (event.probe) text = ['a probe by this agent failed', probeDetails(event.probe)];
   else if (event.type === 'service') text = describeServiceEvent(event);
-  else text = [event.type, ...newAddress, reasonElement(event)];
+  else text = [event.type, ...newAddress, reasonElement(event, isOwn)];
   return el('li', { 'data-mark': eventMark(event) }, timeElement(event.time), el('div', {}, ...text));
 }
 
@@ -199,10 +200,10 @@ function probeDetails({ pings_ms: pings, relays, stream, silence }) {
   const first = pings.length > 0 ? `, the first ${pings[0]} ms before` : '';
   const parts = [`${format.count(pings.length, 'ping')} by datagram${first}`];
   for (const { name, said } of relays) {
-    const result = { nack: 'got no answer', nothing: 'did not respond' }[said] ?? said;
-    parts.push(`relay ${printable(name)}: ${printable(result)}`);
+    const result = { nack: 'got no answer either', nothing: 'sent nothing' }[said] ?? said;
+    parts.push(`relay ${printable(name)} ${printable(result)}`);
   }
   if (stream) parts.push(`stream: ${stream.state}${stream.why ? ` (${printable(stream.why)})` : ''}`);
-  if (silence) parts.push('this agent received nothing from other members either');
+  if (silence) parts.push('nothing was received meanwhile');
   return el('span', { class: 'reason' }, parts.join('; '));
 }

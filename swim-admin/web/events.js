@@ -13,21 +13,32 @@ const ANNOUNCE_INTERVAL = 5_000;
 /** Maximum length of a payload in the list. */
 const MAX_PAYLOAD_LENGTH = 200;
 
+/** The words for each cause. The commands have the same in `output/cause.rs`. */
 const REASONS = {
-  probe_failed: 'no answer to direct or indirect pings',
+  probe_failed: 'no answer to pings',
   rumor: 'learned by gossip',
-  anti_entropy: 'learned by comparing member lists',
-  suspicion_expired: 'the suspicion was not refuted in time',
-  crashed: 'it crashed: its host refuses connections',
+  anti_entropy: 'learned from a member list',
+  suspicion_expired: 'went silent',
+  crashed: 'crashed',
   first_hand: 'it answered this agent',
-  refutation: 'it refuted the suspicion',
+  refutation: 'it refuted the report',
   restarted: 'it restarted',
-  own_word: 'announced by the member itself',
+  own_word: 'announced by itself',
   removed: 'removed with swim force-leave',
   pruned: 'removed with swim force-leave --prune',
-  reaped: 'removed after the retention time',
+  reaped: 'its entry was deleted',
   conflict: 'two agents use this name',
 };
+
+/** The words after a member's name, for the types of events that are no verb of their own. */
+const VERBS = { suspected: 'is suspected', updated: 'was updated', forgotten: 'was forgotten', conflict: 'has a name conflict' };
+const verbOf = (type) => VERBS[type] ?? type;
+
+/** Says that an instance has a status, or had it. */
+function statusText(status, isPast = false) {
+  if (status === 'warning') return isPast ? 'had a warning' : 'has a warning';
+  return `${isPast ? 'was' : 'is'} ${status === 'maintenance' ? 'in maintenance' : status}`;
+}
 
 const nameElement = (name) => el('bdi', { class: 'event-name' }, printable(name));
 
@@ -36,17 +47,25 @@ function describe(event) {
   if (event.type === 'missed') return [`${format.count(event.missed, 'event')} missed`];
   if (event.type === 'user' || event.type === 'query') return describeUserEvent(event);
   if (event.type === 'service') return describeServiceEvent(event);
-  return [nameElement(event.name), ` ${event.type}`, reasonElement(event)];
+  // Only the agent's own refutation leaves the state as it was.
+  return [nameElement(event.name), ` ${verbOf(event.type)}`, reasonElement(event, event.old_state === event.state)];
 }
 
-/** Returns the reason of an event, and the member that reported it. */
-export function reasonElement({ type, name, by, reason, changed }) {
+/** Returns the reason of an event, and the member that reported it. `isOwn` if it is about the agent. */
+export function reasonElement({ type, name, by, reason, changed, old_address: oldAddress }, isOwn) {
   const changes = Object.entries(changed ?? {}).map(([key, value]) =>
     printable(value === null ? `${key} is gone` : `${key}=${value}`));
+  const hasCrashed = reason === 'crashed';
+  // A death has only two causes, however the agent has learned of it.
+  const cause = type === 'died' && !hasCrashed ? 'suspicion_expired' : reason;
   const parts = [changes.length > 0 ? changes.join(', ')
-    : REASONS[reason] ?? printable(reason).replaceAll('_', ' ')];
+    : REASONS[cause] ?? printable(cause).replaceAll('_', ' ')];
   if (by !== null && by !== name) {
-    parts.push(type === 'suspected' || type === 'died' ? ', suspected by ' : ', reported by ', el('bdi', {}, printable(by)));
+    let verb = 'reported';
+    if (type === 'suspected' || (type === 'died' && !hasCrashed)) verb = 'suspected';
+    // If the agent refutes an accusation against itself, `by` is the accusing member.
+    else if (type === 'refuted' && isOwn && !oldAddress) verb = 'accused';
+    parts.push(`, ${verb} by `, el('bdi', {}, printable(by)));
   }
   return el('span', { class: 'reason' }, ...parts);
 }
@@ -54,8 +73,8 @@ export function reasonElement({ type, name, by, reason, changed }) {
 /** Describes a change of the health of an instance. */
 export function describeServiceEvent({ service, id, member, old_status: old, status, reason }) {
   const name = id.toLowerCase() === service ? service : `${service} (${id})`;
-  const why = reason ?? (old && `was ${old}`);
-  return [nameElement(name), ' on ', nameElement(member), ` is ${printable(status)}`,
+  const why = reason ?? (old && statusText(old, true));
+  return [nameElement(name), ' on ', nameElement(member), ` ${printable(statusText(status))}`,
     ...(why ? [el('span', { class: 'reason' }, el('bdi', {}, printable(why)))] : [])];
 }
 
@@ -93,8 +112,8 @@ export class Events {
     if (this.newItems.length === 0) requestAnimationFrame(() => this.showNewItems());
     this.newItems.push(createItem(event));
     if (!live) return;
-    if (event.type === 'service') this.announce(`${event.service} on ${event.member} ${event.status}`);
-    else if (event.old_state !== event.state) this.announce(`${event.name} ${event.type}`);
+    if (event.type === 'service') this.announce(`${event.service} on ${event.member} ${statusText(event.status)}`);
+    else if (event.old_state !== event.state) this.announce(`${event.name} ${verbOf(event.type)}`);
   }
 
   /** Adds a separator line with a text. */

@@ -39,12 +39,13 @@ export function worstFirst(instances) {
   return ranked.sort((a, b) => a.rank - b.rank);
 }
 
-function reasonOf({ status, reason, host_maintenance: isWholeHost, avoided, checks = [] }) {
+function reasonOf({ status, reason, host_maintenance: isWholeHost, avoided, stale, checks = [] }) {
+  if (stale) return 'stale: the latest status does not arrive';
   if (isWholeHost) return reason ? `whole host: ${reason}` : 'whole host';
   if (avoided) return `avoided: ${AVOIDED[avoided] ?? avoided}`;
   // Only the agent that runs a check has its whole output.
   const failed = ['critical', 'warning'].includes(status) && checks.find((check) => check.status === status);
-  return failed?.output ? `${failed.kind}: ${failed.output}` : reason ?? '';
+  return failed?.output ? `${failed.name ?? failed.kind}: ${failed.output}` : reason ?? '';
 }
 
 /** Returns the address at which clients reach an instance. */

@@ -502,8 +502,9 @@ class FakeAgentAnswers(PageTest):
         until("all members are rows", lambda: len(self.rows()) == 2)
         self.one("#rows tr:first-child a").click()
         until("the details are there", lambda: "History" in self.one("#detail").text)
-        for part in ["suspected by node-9", "2 pings", "178 ms", "node-7\\u{202e}: got no answer", "node-8: did not respond",
-                     "Connection refused", "received nothing from other members", "from 10.0.0.1:1 to 10.0.0.2:1"]:
+        for part in ["went silent, suspected by node-9", "2 pings", "178 ms", "node-7\\u{202e} got no answer either",
+                     "node-8 sent nothing", "Connection refused", "nothing was received meanwhile",
+                     "from 10.0.0.1:1 to 10.0.0.2:1"]:
             self.assertIn(part, self.one("#detail").text)
         self.close_details()
         self.one("#rows tr:nth-child(2) a").click()

@@ -51,6 +51,9 @@ class Services(PageTest):
         b.swim("service", "pass", "<b>1")
         self.until_lines(*api, "web 1 of 1 healthy", "passing b <b>1 127.0.0.1:80 <u>")
         self.until_headline("ok", "All 2 members alive")
+        b.swim("maintenance", "on")
+        event = "web (<b>1) on b is in maintenance"
+        until("the maintenance is an event", lambda: event in self.text("#events"))
 
     def test_service_of_a_dead_member_stays_a_problem(self) -> None:
         a, b, _ = self.cluster("a", "b", "c")

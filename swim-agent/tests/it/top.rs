@@ -1,4 +1,4 @@
-//! Tests of `swim top` in a terminal of its own.
+//! Tests of `swim top` and `swim info` in a terminal of their own.
 #![cfg(unix)]
 
 use std::fs::File;
@@ -209,7 +209,7 @@ fn member_details_show_a_growing_history() {
     screen.press("\x1b[B\r");
     screen.until("no events");
     other.process.kill();
-    screen.until("died          n2 by n1 (suspicion_expired)");
+    screen.until("died          n2 by n1 (went silent)");
     screen.until("pinged ");
     // The agent is gone, but the history of the member is still shown.
     drop(seed);
@@ -217,6 +217,16 @@ fn member_details_show_a_growing_history() {
     screen.until("died          n2");
     screen.press("q");
     assert!(screen.ended().success());
+}
+
+#[test]
+fn info_on_a_terminal_fits_one_screen() {
+    let agent = Agent::start("n1", &[]);
+    let screen = Screen::start(agent.command(&["info"]), (80, 24));
+    screen.until("swim info --explain shows all");
+    let text = screen.text();
+    assert!(text.starts_with("problems") && text.contains("encryption is off"), "{text}");
+    assert!(!text.contains("outside") && agent.ok(&["info"]).contains("\noutside "), "{text}");
 }
 
 #[test]

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use swim_admin::routes::events::{EventBody, StreamBody};
 
 use crate::commands::event::shortened_payload;
+use crate::output::cause::Reader;
 use crate::output::failure::Failure;
+use crate::output::length::Length;
 use crate::output::{self, printable};
 
 /// The escaped parts of a line.
@@ -17,29 +19,43 @@ pub(crate) struct EventLine {
     /// The state or kind that gives `kind` its colour.
     pub(crate) color: String,
     pub(crate) details: String,
+    /// The details with a shortened name of the member, for a narrow screen.
+    short_details: Option<String>,
 }
 
 impl EventLine {
     pub(crate) fn new(time: Option<&str>, kind: &str, details: String) -> Self {
         let (time, kind) =
             (time.map(|it| printable(it).into_owned()), printable(kind).into_owned());
-        Self { time, color: kind.clone(), kind, details }
+        Self { time, color: kind.clone(), kind, details, short_details: None }
     }
 
-    /// Reads the JSON of an event.
+    /// Reads the JSON of an event for `swim top`, which cuts the end of a long line.
     pub(crate) fn parse(data: &str) -> Result<Self, Failure> {
+        Self::parse_with(data, Reader::Person, |event| Self {
+            short_details: Some(member_summary(event, Length::Shortened)),
+            ..Self::new(Some(&event.time), &event.kind, member_summary(event, Length::Whole))
+        })
+    }
+
+    fn parse_with(
+        data: &str,
+        reader: Reader,
+        member_line: impl Fn(&EventBody) -> Self,
+    ) -> Result<Self, Failure> {
         let body = serde_json::from_str(data).map_err(|error| {
             Failure::Failed(format!("not an event of a swim agent: {error}: {data}"))
         })?;
         Ok(match body {
-            StreamBody::Event(it) => Self::new(Some(&it.time), &it.kind, member_details(&it)),
+            StreamBody::Event(it) => member_line(&it),
             StreamBody::User(it) => {
                 let (name, origin) = (printable(&it.name), printable(&it.origin));
                 let details = format!("{name}  by {origin}: {}", shortened_payload(&it.payload));
                 Self::new(Some(&it.time), &it.kind, details.trim_end().to_owned())
             }
             StreamBody::Service(it) => {
-                let line = Self::new(Some(&it.time), "service", output::instance::change(&it));
+                let line =
+                    Self::new(Some(&it.time), "service", output::instance::change(&it, reader));
                 Self { color: it.status, ..line }
             }
             StreamBody::Missed(it) => {
@@ -49,8 +65,12 @@ impl EventLine {
     }
 
     /// Returns the text before the coloured word, that word, and the text after it.
-    pub(crate) fn columns(&self, has_date: bool) -> [String; 3] {
-        let Self { kind, details, .. } = self;
+    pub(crate) fn columns(&self, has_date: bool, length: Length) -> [String; 3] {
+        let kind = &self.kind;
+        let details = match &self.short_details {
+            Some(short) if length == Length::Shortened => short,
+            _ => &self.details,
+        };
         let Some(time) = self.time.as_deref() else {
             return [String::new(), kind.clone(), format!(" {details}")];
         };
@@ -60,20 +80,46 @@ impl EventLine {
 }
 
 /// Formats an event as one coloured line.
-pub(crate) fn to_text(data: &str) -> Result<String, Failure> {
-    let line = EventLine::parse(data)?;
-    let ([time, kind, details], style) = (line.columns(true), output::style(&line.color));
+pub(crate) fn to_text(data: &str, reader: Reader) -> Result<String, Failure> {
+    let line = EventLine::parse_with(data, reader, |event| {
+        EventLine::new(Some(&event.time), &event.kind, member_details(event, reader))
+    })?;
+    let ([time, kind, details], style) =
+        (line.columns(true, Length::Whole), output::style(&line.color));
     Ok(format!("{time}{style}{kind}{style:#}{details}"))
 }
 
-fn member_details(event: &EventBody) -> String {
+/// Returns true if the agent refutes an accusation against itself. `by` is then the accuser.
+fn is_own_refutation(event: &EventBody) -> bool {
+    event.kind == "refuted" && event.old_state == event.state && event.old_address.is_none()
+}
+
+/// Describes the event of a member as the web page does, with the cause right after the name.
+fn member_summary(event: &EventBody, length: Length) -> String {
+    let cause = match changed_metadata(&event.changed).strip_prefix(' ') {
+        Some(changed) => changed.to_owned(),
+        None => Reader::Person.cause(&event.kind, &event.reason),
+    };
+    let mut text = format!("{}  {cause}", length.name(&event.name));
+    if let Some(by) = event.by.as_ref().filter(|by| **by != event.name) {
+        let verb = match event.kind.as_str() {
+            "suspected" | "died" if event.reason != "crashed" => "suspected",
+            _ if is_own_refutation(event) => "accused",
+            _ => "reported",
+        };
+        text.push_str(&format!(", {verb} by {}", length.name(by)));
+    }
+    if event.kind == "joined" || event.old_address.is_some() {
+        text.push_str(&format!(", at {}", printable(&event.address)));
+    }
+    text
+}
+
+fn member_details(event: &EventBody, reader: Reader) -> String {
     let old_state = event.old_state.as_deref().unwrap_or("-");
     let new_state = event.state.as_deref().unwrap_or("-");
-    // If the agent refutes an accusation against itself, `by` is the accusing member.
-    let is_own_refutation =
-        event.kind == "refuted" && event.old_state == event.state && event.old_address.is_none();
     let by = match &event.by {
-        Some(by) if is_own_refutation => format!(" accused by {}", printable(by)),
+        Some(by) if is_own_refutation(event) => format!(" accused by {}", printable(by)),
         Some(by) => format!(" by {}", printable(by)),
         None => String::new(),
     };
@@ -84,7 +130,7 @@ fn member_details(event: &EventBody) -> String {
         address = printable(&event.address),
         old = printable(old_state),
         new = printable(new_state),
-        reason = printable(&event.reason),
+        reason = reader.cause(&event.kind, &event.reason),
     )
 }
 
@@ -103,7 +149,11 @@ fn changed_metadata(changed: &BTreeMap<String, Option<String>>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::to_text;
+    use super::{Failure, Reader};
+
+    fn to_text(data: &str) -> Result<String, Failure> {
+        super::to_text(data, Reader::Script)
+    }
 
     #[test]
     fn event_is_printed_on_one_line() {
@@ -114,6 +164,7 @@ mod tests {
             line,
             "T  died       n\\n2  127.0.0.1:1  suspect -> dead by n1 (suspicion_expired)"
         );
+        assert!(super::to_text(data, Reader::Person).unwrap().ends_with("by n1 (went silent)"));
     }
 
     #[test]

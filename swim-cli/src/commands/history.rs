@@ -3,20 +3,24 @@
 use std::cmp::Reverse;
 use std::fmt::Write as _;
 
+use anstream::adapter::strip_str;
 use swim_admin::routes::history::{IncidentBody, ProbeBody};
 use swim_admin::routes::members::MemberDetailBody;
 use swim_cluster::Reason;
 
 use crate::output;
+use crate::output::cause::Reader;
 
 /// Formats the incidents of a member and the changes of its instances, the latest first. Each has
 /// the word that gives its colour.
-pub(crate) fn of_member(body: &MemberDetailBody) -> Vec<(&str, String)> {
-    let incidents = body.history.iter().map(|it| (&it.time, &it.kind, lines(it, &body.agent)));
+pub(crate) fn of_member(body: &MemberDetailBody, reader: Reader) -> Vec<(&str, String)> {
+    let incidents =
+        body.history.iter().map(|it| (&it.time, &it.kind, lines(it, &body.agent, reader)));
     let changes = body.service_history.iter().map(|event| {
-        let (time, age) = (output::printable(&event.time), output::age_of_ms(event.age_ms));
-        let (style, change) = (output::style(&event.status), output::instance::change(event));
-        let text = format!("  {time}  {age:>7} ago  {style}service{style:#}       {change}\n");
+        let start = time_and_age(&event.time, event.age_ms, reader);
+        let (style, change) =
+            (output::style(&event.status), output::instance::change(event, reader));
+        let text = format!("  {start}  {style}service{style:#}       {change}\n");
         (&event.time, &event.status, text)
     });
     let mut all: Vec<_> = changes.chain(incidents).collect();
@@ -24,19 +28,63 @@ pub(crate) fn of_member(body: &MemberDetailBody) -> Vec<(&str, String)> {
     all.into_iter().map(|(_, word, text)| (word.as_str(), text)).collect()
 }
 
-/// Formats an incident that `agent` recorded. A second line describes the probe, or names the agent
-/// that has the details of the probe.
-pub(crate) fn lines(incident: &IncidentBody, agent: &str) -> String {
+/// Formats the history for a terminal with this many columns. Only the latest failed probe has its
+/// details, because a crash causes several, which would push the death off the screen.
+pub(crate) fn for_screen(body: &MemberDetailBody, columns: usize) -> String {
+    let mut text = String::new();
+    let mut failed_probes = 0;
+    for (kind, lines) in of_member(body, Reader::Person) {
+        let is_probe = kind == "probe_failed";
+        failed_probes += usize::from(is_probe);
+        let shown = if is_probe && failed_probes > 1 { 1 } else { usize::MAX };
+        text.extend(lines.lines().take(shown).map(|line| wrapped(line, columns)));
+    }
+    if failed_probes > 1 {
+        text.push_str("swim info NAME | less shows the details of all probes.\n");
+    }
+    text
+}
+
+/// Breaks a line between words, and indents the rest.
+fn wrapped(line: &str, columns: usize) -> String {
+    let mut text = String::new();
+    let mut column = 0;
+    for word in line.split_inclusive(' ') {
+        let width = strip_str(word).to_string().chars().count();
+        let visible = width - usize::from(word.ends_with(' '));
+        if column > INDENT.len() && column + visible > columns {
+            text = format!("{}\n{INDENT}", text.trim_end());
+            column = INDENT.len();
+        }
+        text.push_str(word);
+        column += width;
+    }
+    text + "\n"
+}
+
+/// Formats the time of an entry. A screen needs the room of the date, if the age implies it.
+fn time_and_age(time: &str, age_ms: u64, reader: Reader) -> String {
+    const DAY_MS: u64 = 24 * 3_600_000;
+    let time = match time.split_once('T') {
+        Some((_, clock)) if reader == Reader::Person && age_ms < DAY_MS => clock,
+        _ => time,
+    };
+    format!("{}  {:>7} ago", output::printable(time), output::age_of_ms(age_ms))
+}
+
+/// Formats an incident that `agent` recorded, without the details of its probe.
+pub(crate) fn first_line(incident: &IncidentBody, agent: &str, reader: Reader) -> String {
     let style = output::style(&incident.kind);
     let mut text = format!(
-        "  {time}  {age:>7} ago  {style}{kind:<12}{style:#}  {name}",
-        time = output::printable(&incident.time),
-        age = output::age_of_ms(incident.age_ms),
+        "  {start}  {style}{kind:<12}{style:#}  {name}",
+        start = time_and_age(&incident.time, incident.age_ms, reader),
         kind = output::printable(&incident.kind),
         name = output::printable(&incident.name),
     );
     // Writing to a string cannot fail.
-    if let Some(by) = &incident.by {
+    if let Some(by) = &incident.by
+        && (reader == Reader::Script || *by != incident.name)
+    {
         // If the agent refutes an accusation against itself, `by` is the accusing member.
         let is_own_refutation =
             incident.kind == "refuted" && incident.old_address.is_none() && incident.name == agent;
@@ -44,9 +92,9 @@ pub(crate) fn lines(incident: &IncidentBody, agent: &str) -> String {
         let _ = write!(text, "{accused} by {}", output::printable(by));
     }
     if let Some(reason) = &incident.reason {
-        let _ = write!(text, " ({})", output::printable(reason));
+        let _ = write!(text, " ({})", reader.cause(&incident.kind, reason));
     }
-    if incident.kind == "died" {
+    if incident.kind == "died" && reader == Reader::Script {
         let has_crashed = incident.reason.as_deref() == Some(Reason::Crashed.as_str());
         text.push_str(if has_crashed { ": its process has ended" } else { ": it went silent" });
     }
@@ -58,6 +106,13 @@ pub(crate) fn lines(incident: &IncidentBody, agent: &str) -> String {
             _ => write!(text, ": moved from {old_address} to {address}"),
         };
     }
+    text
+}
+
+/// Formats an incident that `agent` recorded. A second line describes the probe, or names the agent
+/// that has the details of the probe.
+pub(crate) fn lines(incident: &IncidentBody, agent: &str, reader: Reader) -> String {
+    let mut text = first_line(incident, agent, reader);
     if let Some(probe) = &incident.probe {
         let _ = write!(text, "\n{INDENT}{}", probe_text(probe));
     }
@@ -104,10 +159,43 @@ fn probe_text(probe: &ProbeBody) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::lines;
+    use super::{Reader, for_screen, lines};
+
+    fn text(json: &str, reader: Reader) -> String {
+        let lines = lines(&serde_json::from_str(json).unwrap(), "n9", reader);
+        anstream::adapter::strip_str(&lines).to_string()
+    }
 
     fn plain(json: &str) -> String {
-        anstream::adapter::strip_str(&lines(&serde_json::from_str(json).unwrap(), "n9")).to_string()
+        text(json, Reader::Script)
+    }
+
+    #[test]
+    fn death_has_plain_words_only_for_people() {
+        let json = r#"{"time":"2026-11-24T12:00:01.123Z","age_ms":0,"type":"died","name":"n2",
+            "by":"n9","reason":"suspicion_expired"}"#;
+        assert_eq!(
+            text(json, Reader::Person),
+            "  12:00:01.123Z       0s ago  died          n2 by n9 (went silent)\n"
+        );
+        assert_eq!(
+            plain(json),
+            "  2026-11-24T12:00:01.123Z       0s ago  died          n2 by n9 (suspicion_expired): \
+             it went silent\n"
+        );
+    }
+
+    #[test]
+    fn screen_details_only_the_latest_probe() {
+        let incident = serde_json::json!({
+            "time": "T", "age_ms": 0, "type": "probe_failed", "name": "n2", "probe": {
+                "pings_ms": [700, 400], "asked_ms": 300, "relays": [], "silence": true},
+        });
+        let body = serde_json::json!({"agent": "n1", "history": [incident, incident]});
+        let text = for_screen(&serde_json::from_value(body).unwrap(), 50);
+        let details = "      pinged 700, 400 ms before, no answer;\n      nothing was received";
+        assert_eq!((text.matches("probe_failed").count(), text.matches(details).count()), (2, 1));
+        assert!(text.ends_with("all probes.\n"), "{text}");
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! `swim info`: shows the state of the agent or of one member.
 
 use std::fmt::Write as _;
-use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use swim_admin::routes::info::problems;
@@ -12,13 +11,16 @@ use swim_admin::routes::members::MemberDetailBody;
 use swim_cluster::diagnostics::new_name;
 
 use crate::client::{Client, address};
-use crate::commands::history;
+use crate::commands::{history, info_screen};
 use crate::output;
+use crate::output::cause::Reader;
 use crate::output::failure::Failure;
 use crate::output::instance::InstanceText;
 
-/// The key of the share of refuted suspicions and deaths.
-const REFUTED: &str = "convergence.false_positive_rate";
+/// The key of the suspicion timeout, and its description on a terminal.
+const SUSPICION_TIMEOUT: &str = "suspicion_timeout_ms";
+const SUSPICION_DESCRIPTION: &str = "Time until a suspect is marked dead, if no other member \
+    confirms the suspicion. It decides only if it is longer than the tolerated pause.";
 
 /// Show the problems of the cluster and the state of the agent, or the state of one member.
 #[derive(clap::Args)]
@@ -27,7 +29,7 @@ pub struct Args {
     /// history.
     #[arg(value_name = "NAME", value_parser = address::member_name)]
     name: Option<String>,
-    /// Add a description to each value, and show the counters on a terminal too.
+    /// Add a description to each value, and show all lines and the counters on a terminal too.
     #[arg(long, conflicts_with = "name")]
     explain: bool,
     #[command(flatten)]
@@ -36,17 +38,26 @@ pub struct Args {
 
 /// Sends one request and prints the answer.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let reader = Reader::of_stdout();
     if let Some(name) = &args.name {
         let body = args.client.get(&path(name), &[])?;
-        return body.print(member_text);
+        return body.print(|member| member_text(member, reader));
     }
     let query = if args.explain { vec![("explain", "true".to_owned())] } else { Vec::new() };
     let answer = args.client.get("/v1/info", &query)?;
-    if args.explain || !std::io::stdout().is_terminal() {
-        return answer.print(to_text);
+    if args.explain || reader == Reader::Script {
+        return answer.print(|info| to_text(info, reader));
     }
-    let (columns, rows) = ratatui::crossterm::terminal::size().unwrap_or_default();
-    answer.print(|info| to_screen(info, columns.into(), rows.into()))
+    let (columns, rows) = terminal_size();
+    answer.print(|info| info_screen::to_text(info, columns, rows))
+}
+
+/// Returns the columns and rows of the terminal. A serial console may report none.
+fn terminal_size() -> (usize, usize) {
+    match ratatui::crossterm::terminal::size() {
+        Ok((columns @ 1.., rows @ 1..)) => (columns.into(), rows.into()),
+        _ => (80, 24),
+    }
 }
 
 /// Returns the path of a member's details on the HTTP API.
@@ -55,7 +66,7 @@ pub(crate) fn path(name: &str) -> String {
     format!("/v1/members/{name}")
 }
 
-fn member_text(body: &MemberDetailBody) -> String {
+fn member_text(body: &MemberDetailBody, reader: Reader) -> String {
     let mut text = String::new();
     // Writing to a string cannot fail.
     if let Some(member) = &body.member {
@@ -79,11 +90,11 @@ fn member_text(body: &MemberDetailBody) -> String {
         let _ = writeln!(text, "  {}", instance.line());
     }
     text.push_str("history\n");
-    let history = history::of_member(body);
-    if history.is_empty() {
-        text.push_str("  no events\n");
-    }
-    text.extend(history.into_iter().map(|(_, lines)| lines));
+    let history = match reader {
+        Reader::Person => history::for_screen(body, terminal_size().0),
+        Reader::Script => history::of_member(body, reader).into_iter().map(|it| it.1).collect(),
+    };
+    text.push_str(if history.is_empty() { "  no events" } else { &history });
     text.trim_end().to_owned()
 }
 
@@ -140,7 +151,7 @@ fn missing_members(missing: &MissingBody) -> String {
 }
 
 /// Lists the fields of the answer: label, key in JSON, and value.
-fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
+pub(super) fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
     let MemberCounts { alive, suspect, dead, left } = info.members;
     let members = format!("{alive} alive, {suspect} suspect, {dead} dead, {left} left");
     let convergence = &info.convergence;
@@ -179,7 +190,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("allowed networks", "allow", list_or(&info.allow, ", ", "all")),
         ("local health", "local_health", format!("{} (0 is healthy)", info.local_health)),
         ("probe interval", "probe_interval_ms", format!("{} ms", info.probe_interval_ms)),
-        ("suspicion timeout", "suspicion_timeout_ms", format!("{} ms", info.suspicion_timeout_ms)),
+        ("suspicion timeout", SUSPICION_TIMEOUT, format!("{} ms", info.suspicion_timeout_ms)),
         ("tolerated pause", "tolerate_pause_ms", format!("{} ms", info.tolerate_pause_ms)),
         ("crash evidence", "watch", watch(info)),
         (
@@ -212,7 +223,11 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
             "convergence.message_overhead",
             format!("{:.1}", convergence.message_overhead),
         ),
-        ("false positives", REFUTED, format!("{:.1} %", 100.0 * convergence.false_positive_rate)),
+        (
+            "false positives",
+            "convergence.false_positive_rate",
+            format!("{:.1} %", 100.0 * convergence.false_positive_rate),
+        ),
         (
             "data directory",
             "data_dir_problems",
@@ -272,49 +287,26 @@ fn member_limit(info: &InfoBody) -> String {
 const PROBLEMS_DESCRIPTION: &str = "Summary of the lines below: dead, suspect, awaited or missing \
     members, failing services or files, and an agent that is isolated, in maintenance or not ready.";
 
-fn problems(info: &InfoBody) -> String {
+pub(super) fn problems(info: &InfoBody) -> String {
     let texts: Vec<_> = problems::find(info).into_iter().map(|problem| problem.text).collect();
     list_or(&texts, ", ", "none")
 }
 
-/// Returns the text for a terminal of this size, on which the problems must stay in sight.
-fn to_screen(info: &InfoBody, columns: usize, rows: usize) -> String {
-    let mut text = String::new();
-    write_field(&mut text, "problems", &problems(info), None);
-    let first_line = text.clone();
-    for (label, key, value) in fields(info) {
-        if key == REFUTED {
-            // Its label for scripts suggests false deaths, but most are only suspicions.
-            write_field(
-                &mut text,
-                "refuted",
-                &format!("{value} of all suspicions and deaths"),
-                None,
-            );
-        } else {
-            write_field(&mut text, label, &value, None);
-        }
-    }
-    text.extend(info.accusations.iter().map(|incident| history::lines(incident, &info.name)));
-    write_field(&mut text, "counters", "see swim info --explain, or swim info | less", None);
-    let heights = text.lines().map(|line| line.chars().count().div_ceil(columns.max(1)));
-    if heights.sum::<usize>() >= rows {
-        text.push_str(&first_line);
-    }
-    text.trim_end().to_owned()
-}
-
 /// Returns all values, in the form that scripts read.
-fn to_text(info: &InfoBody) -> String {
+fn to_text(info: &InfoBody, reader: Reader) -> String {
     let glossary = info.glossary.as_ref();
-    let describe = |key: &str| glossary?.get(key).map(String::as_str);
+    let describe = |key: &str| {
+        let description = glossary?.get(key)?.as_str();
+        let is_replaced = key == SUSPICION_TIMEOUT && reader == Reader::Person;
+        Some(if is_replaced { SUSPICION_DESCRIPTION } else { description })
+    };
     let mut text = String::new();
     write_field(&mut text, "problems", &problems(info), glossary.map(|_| PROBLEMS_DESCRIPTION));
     for (label, key, value) in fields(info) {
         write_field(&mut text, label, &value, describe(key));
     }
     for incident in &info.accusations {
-        text.push_str(&history::lines(incident, &info.name));
+        text.push_str(&history::lines(incident, &info.name, reader));
     }
     text.push_str("counters\n");
     for (name, value) in &info.counters {
@@ -342,16 +334,18 @@ mod tests {
     use crate::top::fixtures;
 
     #[test]
-    fn problems_stay_in_sight_on_any_terminal() {
-        let mut info = fixtures::info(1_000, 0);
-        info.counters.extend((0..100).map(|number| (format!("counter_{number}"), 0)));
-        for rows in [24, 60] {
-            let text = to_screen(&info, 100, rows);
-            let in_sight = text.lines().rev().take(rows - 1);
-            assert_eq!(in_sight.filter(|line| line.starts_with("problems")).count(), 1, "{text}");
-            assert!(text.contains("0.0 % of all suspicions") && !text.contains("counter_0"));
+    fn pipe_gets_all_lines_and_counters() {
+        let text = to_text(&fixtures::info(1_000, 0), Reader::Script);
+        for label in ["outside ", "suspicion timeout ", "false positives ", "  probes "] {
+            assert!(text.lines().any(|line| line.starts_with(label)), "{label}: {text}");
         }
-        let piped = to_text(&info);
-        assert!(piped.contains("counter_0") && piped.contains("false positives"));
+    }
+
+    #[test]
+    fn explanation_says_which_time_decides() {
+        let glossary = Some([(SUSPICION_TIMEOUT.to_owned(), "sent".to_owned())].into());
+        let info = InfoBody { glossary, ..fixtures::info(1_000, 0) };
+        assert!(to_text(&info, Reader::Person).contains(SUSPICION_DESCRIPTION));
+        assert!(to_text(&info, Reader::Script).contains("  sent\n"));
     }
 }

@@ -6,6 +6,7 @@ use swim_cluster::EventStream;
 use crate::client::{Client, Format, Lines};
 use crate::commands::event_line::to_text;
 use crate::output;
+use crate::output::cause::Reader;
 use crate::output::failure::{self, Failure};
 
 /// Print member events, user events and service events as they arrive, until Ctrl-C.
@@ -32,7 +33,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     // standard output is only for events.
     let name = output::printable(&info.name);
     failure::print_stderr(&format!("watching {name} at {}", client.http_addr));
-    client.print_events(lines, to_text)
+    let reader = Reader::of_stdout();
+    client.print_events(lines, |data| to_text(data, reader))
 }
 
 /// Opens the agent's event stream. It lacks services if the agent is of an older release.

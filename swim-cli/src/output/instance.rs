@@ -7,6 +7,7 @@ use swim_admin::routes::members::MemberDetailBody;
 use swim_admin::routes::services::{InstanceBody, ServicesBody};
 use swim_admin::service_events::ServiceEventBody;
 
+use crate::output::cause::Reader;
 use crate::output::{self, printable};
 
 /// Maximum number of characters of a reason in a table or an event.
@@ -147,13 +148,14 @@ fn cut(text: &str, max: usize) -> String {
 }
 
 /// Describes a change, without its time and its type.
-pub(crate) fn change(event: &ServiceEventBody) -> String {
+pub(crate) fn change(event: &ServiceEventBody, reader: Reader) -> String {
+    let no_status = if reader == Reader::Person { "new" } else { "-" };
     let reason = event.reason.as_deref().map(one_line).filter(|reason| !reason.is_empty());
     format!(
         "{name} on {member}  {old} -> {new}{reason}",
         name = name(&event.service, &event.id),
         member = printable(&event.member),
-        old = printable(event.old_status.as_deref().unwrap_or("-")),
+        old = printable(event.old_status.as_deref().unwrap_or(no_status)),
         new = printable(&event.status),
         reason = reason.map(|it| format!(" ({})", shortened_reason(&it))).unwrap_or_default(),
     )

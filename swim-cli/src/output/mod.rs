@@ -1,5 +1,6 @@
 //! Prints lines, tables and JSON.
 
+pub(crate) mod cause;
 pub mod failure;
 pub(crate) mod instance;
 pub mod journal;

@@ -66,11 +66,15 @@ pub(crate) fn draw_screen(
         Pane::Details(name) => {
             draw_lines(frame, pane_area, state, details_pane(state, theme, &name));
         }
-        Pane::Events => draw_lines(frame, pane_area, state, events_pane(state, theme, usize::MAX)),
+        Pane::Events => {
+            // This pane wraps its lines, so it shows whole names.
+            draw_lines(frame, pane_area, state, events_pane(state, theme, usize::MAX, usize::MAX));
+        }
         Pane::Help => draw_lines(frame, pane_area, state, help_pane()),
     }
     if events_height > 0 {
-        let lines = events_pane(state, theme, usize::from(events_height) - 1);
+        let lines =
+            events_pane(state, theme, usize::from(events_height) - 1, events_area.width.into());
         draw_cut(frame, events_area, lines);
     }
     draw_cut(frame, footer_area, vec![footer_line(state)]);

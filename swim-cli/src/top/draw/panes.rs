@@ -6,7 +6,9 @@ use ratatui::text::{Line, Span};
 use swim_admin::routes::members::MemberBody;
 
 use crate::commands::history;
+use crate::output::cause::Reader;
 use crate::output::instance::InstanceText;
+use crate::output::length::Length;
 use crate::output::{member, printable};
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::keys;
@@ -20,17 +22,23 @@ pub(super) fn help_pane() -> Vec<Line<'static>> {
     lines
 }
 
-/// Lists the latest events below a title, at most `max_events`.
+/// Lists the latest events below a title, at most `max_events`. A line that is wider than `width`
+/// gets shortened names, which leaves room for its cause.
 pub(super) fn events_pane(
     state: &TopState,
     theme: &Theme,
     max_events: usize,
+    width: usize,
 ) -> Vec<Line<'static>> {
     let mut lines = vec![Line::styled("Events, the latest first", bold())];
     for event in state.events.iter().take(max_events) {
-        let [time, kind, details] = event.columns(false);
-        let kind = Span::styled(kind, theme.style(&event.color));
-        lines.push(Line::from(vec![time.into(), kind, details.into()]));
+        let line = |length| {
+            let [time, kind, details] = event.columns(false, length);
+            let kind = Span::styled(kind, theme.style(&event.color));
+            Line::from(vec![time.into(), kind, details.into()])
+        };
+        let whole = line(Length::Whole);
+        lines.push(if whole.width() <= width { whole } else { line(Length::Shortened) });
     }
     if state.events.is_empty() {
         lines.push(Line::raw("none so far"));
@@ -73,7 +81,7 @@ pub(super) fn details_pane(state: &TopState, theme: &Theme, name: &str) -> Vec<L
             lines.push(Line::styled(format!("  {}", printable(why)), theme.error_style()));
         }
         Some(Ok(details)) => {
-            let history = history::of_member(details);
+            let history = history::of_member(details, Reader::Person);
             if history.is_empty() {
                 lines.push(Line::raw("  no events"));
             }

@@ -221,9 +221,9 @@ fn member_details_include_the_history() {
         "streams       failing: refused, 0s ago",
         "metadata      role=db",
         "History, the latest first",
-        "  2026-11-24T12:00:01.123Z       2s ago  suspected     n2 by n3 (rumor)",
+        "  12:00:01.123Z       2s ago  suspected     n2 by n3 (learned by gossip)",
         "      the agent n3 has the details of the probe",
-        "  2026-11-24T12:00:00.123Z       3s ago  probe_failed  n2",
+        "  12:00:00.123Z       3s ago  probe_failed  n2",
         "      pinged 700, 400 ms before, no answer",
         "",
     ];
@@ -368,6 +368,25 @@ fn events_fill_the_empty_lines() {
     let shown = screen(&mut state, (80, 40));
     assert!(shown[8].starts_with("web ") && shown[10].starts_with("Events"), "{shown:#?}");
     assert!(shown[11..39].iter().all(|line| line.ends_with("xx\u{2026}")), "{shown:#?}");
+}
+
+#[test]
+fn cause_of_a_death_fits_80_columns() {
+    let mut state = four_members();
+    let long = "ip-10-100-200-123.eu-central-1.compute.internal";
+    for (name, reason) in [(long, "rumor"), ("n2", "suspicion_expired"), ("n3", "crashed")] {
+        let event = json!({
+            "type": "died", "name": name, "address": "10.100.200.123:7946", "old_state": "suspect",
+            "state": "dead", "incarnation": "7", "by": "n1", "reason": reason,
+            "time": "2026-11-24T12:00:00.123Z",
+        });
+        state.on_event(EventLine::parse(&event.to_string()).unwrap());
+    }
+    let shown = screen(&mut state, (80, 24));
+    assert_eq!(shown[18], "12:00:00.123Z  died       n3  crashed, reported by n1");
+    assert_eq!(shown[19], "12:00:00.123Z  died       n2  went silent, suspected by n1");
+    assert!(shown[20].ends_with("internal  went silent\u{2026}"), "{shown:#?}");
+    assert!(screen(&mut state, (120, 24))[20].contains(long));
 }
 
 #[test]
