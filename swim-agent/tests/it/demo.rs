@@ -12,11 +12,16 @@ fn demo_passes_all_its_checks() {
         "node-3: its sockets are closed",
         "all 3 survivors see node-3 as dead",
         "all 4 agents know its new address",
+        "node-4 stalls for 1.25 s",
         "all 3 others saw it leave",
         "RESULT",
+        "the profile local tolerates 2.50 s",
+        "Try next:",
     ] {
         assert!(text.contains(expected), "{expected:?} is not in:\n{text}");
     }
+    let has_stayed = text.contains("node-4 stayed a member");
+    assert_ne!(has_stayed, text.contains("this machine is busy"), "{text}");
     assert!(!text.contains('\x1b'), "no control sequences without a terminal");
 }
 

@@ -12,11 +12,15 @@ use crate::output::failure::Failure;
 
 /// The cluster name of the demo. It keeps the demo apart from real clusters on this machine.
 pub(crate) const NAME: &str = "demo";
+/// The name of the timing profile of its agents.
+pub(crate) const PROFILE: &str = "local";
 
 /// An agent of the demo, which may have stopped.
 pub(crate) struct DemoAgent {
     pub(crate) name: String,
     pub(crate) state: AgentState,
+    /// Whether its thread is blocked.
+    pub(crate) is_stalled: bool,
 }
 
 /// The state of an agent.
@@ -45,32 +49,34 @@ impl Cluster {
         Self { agents: Vec::new(), events }
     }
 
-    /// Starts another agent, which joins through the first one.
-    pub(crate) async fn add(&mut self, name: &str) -> Result<(), Failure> {
-        let node = self.spawn(name).await?;
-        self.agents.push(DemoAgent { name: name.to_owned(), state: AgentState::Running(node) });
+    /// Starts another agent, which joins through the first one. With a thread of its own, it can
+    /// stall without the others.
+    pub(crate) async fn add(&mut self, name: &str, has_own_thread: bool) -> Result<(), Failure> {
+        let state = AgentState::Running(self.spawn(name, has_own_thread).await?);
+        self.agents.push(DemoAgent { name: name.to_owned(), state, is_stalled: false });
         Ok(())
     }
 
     /// Restarts a stopped agent under the same name.
     pub(crate) async fn restart(&mut self, index: usize) -> Result<SocketAddr, Failure> {
-        let node = self.spawn(&self.agents[index].name).await?;
+        let node = self.spawn(&self.agents[index].name, false).await?;
         let address = node.advertise_addr();
         self.agents[index].state = AgentState::Running(node);
         Ok(address)
     }
 
-    async fn spawn(&self, name: &str) -> Result<Node, Failure> {
+    async fn spawn(&self, name: &str, has_own_thread: bool) -> Result<Node, Failure> {
         let seed = self.running().next().map(|node| node.advertise_addr().to_string());
-        let node = Node::builder()
+        let builder = Node::builder()
             .name(name)
             .bind((Ipv4Addr::LOCALHOST, 0).into())
             .join(seed)
             .cluster(NAME)
-            .options(Options::local())
-            .spawn()
-            .await
-            .map_err(|error| Failure::Failed(format!("cannot start {name}: {error}")))?;
+            .options(Options::local());
+        let node =
+            if has_own_thread { builder.spawn_on_thread().await } else { builder.spawn().await };
+        let node =
+            node.map_err(|error| Failure::Failed(format!("cannot start {name}: {error}")))?;
         tokio::spawn(boxed(forward_events(name.to_owned(), node.events(), self.events.clone())));
         Ok(node)
     }

@@ -31,10 +31,11 @@ pub(crate) async fn keep_running(runner: &mut Runner) -> Result<(), Failure> {
         "\nThe cluster runs until Ctrl-C. {name} answers commands and accepts new members:\n\
          \n  swim members --http-addr {address}\
          \n  swim monitor --http-addr {address}\
-         \n  swim agent --name guest --cluster {cluster} --profile local --bind 127.0.0.1:0 \
+         \n  swim agent --name guest --cluster {cluster} --profile {profile} --bind 127.0.0.1:0 \
          --http-addr none --join {seed}\n\
          \nIts web page is at http://{address}/",
         cluster = cluster::NAME,
+        profile = cluster::PROFILE,
     ))?;
     runner.wait_for_signal().await
 }

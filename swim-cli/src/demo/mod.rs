@@ -2,6 +2,7 @@
 
 mod cluster;
 mod keep;
+mod pause;
 mod runner;
 mod screen;
 #[cfg(feature = "catalog")]
@@ -15,7 +16,14 @@ use crate::output::failure::{Failure, cannot};
 use runner::Runner;
 use steps::StepResult;
 
-/// Run a cluster in which agents join, crash, restart and leave.
+/// The end of the output, unless the cluster keeps running.
+const NEXT_COMMANDS: &str = "
+Try next:
+  swim demo --keep   keeps the agents running, and serves their web page
+  swim agent         starts an agent of your own
+  swim top           shows that agent's cluster, in a second terminal";
+
+/// Run a cluster in which agents join, crash, restart, pause and leave.
 #[derive(clap::Args)]
 pub struct Args {
     /// Number of members, 3 to 50.
@@ -39,12 +47,15 @@ async fn run_steps(args: &Args) -> Result<(), Failure> {
     let mut runner = Runner::new()?;
     let count = usize::from(args.members);
     runner.print(&format!(
-        "swim demo: {count} agents, each with a UDP and a TCP socket of its own on 127.0.0.1\n"
+        "swim demo: {count} agents, each with a UDP and a TCP socket of its own on 127.0.0.1\n\
+         Their timing profile is {}, which probes twice as often as the default.\n",
+        cluster::PROFILE
     ))?;
     let results = [
         steps::start(&mut runner, count).await?,
         steps::crash(&mut runner).await?,
         steps::restart(&mut runner).await?,
+        pause::stall(&mut runner).await?,
         steps::leave(&mut runner).await?,
         #[cfg(feature = "catalog")]
         service::fail(&mut runner).await?,
@@ -52,6 +63,8 @@ async fn run_steps(args: &Args) -> Result<(), Failure> {
     runner.screen.print(&summary(&results, runner.wrong_suspicions()))?;
     if args.keep {
         keep::keep_running(&mut runner).await?;
+    } else {
+        runner.screen.print(NEXT_COMMANDS)?;
     }
     runner.cluster.leave().await;
     Ok(())
@@ -64,9 +77,9 @@ fn summary(results: &[StepResult], wrong_suspicions: usize) -> String {
     }
     let table = output::table(["RESULT", "AFTER", ""], rows);
     let suspicions = match wrong_suspicions {
-        0 => "No running agent was suspected.".to_owned(),
-        1 => "One running agent was suspected for a while.".to_owned(),
-        _ => format!("Running agents were suspected {wrong_suspicions} times."),
+        0 => "No agent was suspected wrongly.".to_owned(),
+        1 => "One agent was suspected wrongly for a while.".to_owned(),
+        _ => format!("Agents were suspected wrongly {wrong_suspicions} times."),
     };
     format!("{table}\n\n{suspicions}")
 }

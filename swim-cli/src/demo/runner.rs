@@ -16,7 +16,7 @@ use crate::signals::Signals;
 const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Pause between two steps, in which the table can be read.
-const PAUSE: Duration = Duration::from_millis(1_500);
+const PAUSE: Duration = Duration::from_millis(800);
 /// Timeout of a step. It is long enough for a loaded machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -27,6 +27,8 @@ pub(crate) struct Runner {
     pub(crate) events: Vec<ObservedEvent>,
     /// Index of the agent that the demo crashes.
     pub(crate) crash_index: usize,
+    /// The name of the agent that the demo has stalled, and the start of the stall.
+    pub(crate) stall: Option<(String, Instant)>,
     signals: Signals,
     new_events: mpsc::UnboundedReceiver<ObservedEvent>,
     pub(crate) screen: Screen,
@@ -45,6 +47,7 @@ impl Runner {
             cluster: Cluster::new(sender),
             events: Vec::new(),
             crash_index: 0,
+            stall: None,
             signals,
             new_events,
             screen: Screen::new(),
@@ -74,17 +77,23 @@ impl Runner {
         self.print(&format!("   {green}✓ {:<6}{green:#} {text}\n", seconds(duration)))
     }
 
+    /// Prints why a step could not show its effect.
+    pub(crate) fn print_warning(&mut self, duration: Duration, text: &str) -> Result<(), Failure> {
+        let yellow = style("suspect");
+        self.print(&format!("   {yellow}! {:<6}{yellow:#} {text}\n", seconds(duration)))
+    }
+
     /// Pauses between two steps, if the output is a terminal.
     pub(crate) async fn pause(&mut self) -> Result<(), Failure> {
         if self.screen.is_terminal {
-            self.let_agents_run().await?;
+            self.let_agents_run(PAUSE).await?;
         }
         Ok(())
     }
 
-    /// Shows the agents for the length of a pause.
-    pub(crate) async fn let_agents_run(&mut self) -> Result<(), Failure> {
-        let end = Instant::now() + PAUSE;
+    /// Shows the agents for this time.
+    pub(crate) async fn let_agents_run(&mut self, duration: Duration) -> Result<(), Failure> {
+        let end = Instant::now() + duration;
         while Instant::now() < end {
             self.next().await?;
         }
@@ -135,13 +144,15 @@ impl Runner {
         Ok(())
     }
 
-    /// Counts the suspicions of running agents. Only the agent whose probe failed is counted, not
-    /// the agents that received the suspicion by gossip.
+    /// Counts the suspicions of agents that had neither crashed nor stalled. Only the agent whose
+    /// probe failed is counted, not the agents that received the suspicion by gossip.
     pub(crate) fn wrong_suspicions(&self) -> usize {
         let crashed = &self.cluster.agents[self.crash_index].name;
-        let is_wrong = |ObservedEvent { observer, event, .. }: &&ObservedEvent| {
+        let is_wrong = |ObservedEvent { observer, event, at }: &&ObservedEvent| {
             let is_own = event.kind == EventKind::Suspected && event.by.as_ref() == Some(observer);
-            is_own && event.name != *crashed
+            let has_stalled =
+                self.stall.as_ref().is_some_and(|(name, start)| event.name == *name && at >= start);
+            is_own && event.name != *crashed && !has_stalled
         };
         self.events.iter().filter(is_wrong).count()
     }

@@ -83,7 +83,9 @@ fn row(cluster: &Cluster, agent: &DemoAgent, symbols_width: usize) -> String {
     let name = &agent.name;
     let red = style("dead");
     let gray = style("left");
+    let yellow = style("suspect");
     let node = match &agent.state {
+        _ if agent.is_stalled => return format!("  {name:<9} {yellow}stalled{yellow:#}\n"),
         AgentState::Running(node) => node,
         AgentState::Crashed => return format!("  {name:<9} {red}crashed{red:#}\n"),
         AgentState::Left => return format!("  {name:<9} {gray}left{gray:#}\n"),

@@ -21,7 +21,7 @@ pub(crate) async fn fail(runner: &mut Runner) -> Result<StepResult, Failure> {
     let nodes: Vec<_> = runner.cluster.running().take(2).cloned().collect();
     let (asked, failing) = (nodes[0].name(), nodes[1].name());
     let title = format!("web runs on {asked} and {failing}, and fails on {failing}");
-    runner.print_title(5, "service", &title)?;
+    runner.print_title(6, "service", &title)?;
     let (mut catalogs, mut ports) = (Vec::new(), Vec::new());
     for node in &nodes {
         let catalog = Catalog::start(node, None).await;

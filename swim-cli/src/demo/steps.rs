@@ -8,7 +8,11 @@ use swim_cluster::{EventKind, MemberInfo, MemberState, Members};
 use crate::demo::cluster::Cluster;
 use crate::demo::runner::{Runner, seconds};
 use crate::output;
+use crate::output::cause::Reader;
 use crate::output::failure::Failure;
+
+/// Time in which new members open the streams by which they notice a crash.
+const WARM_UP: Duration = Duration::from_millis(1_500);
 
 /// The result of a successful step.
 pub(crate) struct StepResult {
@@ -22,7 +26,8 @@ pub(crate) async fn start(runner: &mut Runner, count: usize) -> Result<StepResul
     runner.print_title(1, "start", "node-1 starts, and the others join through it")?;
     let start = Instant::now();
     for number in 1..=count {
-        runner.cluster.add(&format!("node-{number}")).await?;
+        // The last agent is the one that stalls.
+        runner.cluster.add(&format!("node-{number}"), number == count).await?;
     }
     let duration =
         runner.wait_until_solved(start, |cluster| find_missing_members(cluster, count)).await?;
@@ -32,15 +37,14 @@ pub(crate) async fn start(runner: &mut Runner, count: usize) -> Result<StepResul
 }
 
 /// Describes the first agent that does not see `count` live members yet.
-fn find_missing_members(cluster: &Cluster, count: usize) -> Option<String> {
+pub(crate) fn find_missing_members(cluster: &Cluster, count: usize) -> Option<String> {
     let observer = cluster.first_mismatch(|members| members.count(MemberState::Alive) == count)?;
     Some(format!("{observer} does not see all {count} agents alive"))
 }
 
 /// Crashes one agent. All others must detect it.
 pub(crate) async fn crash(runner: &mut Runner) -> Result<StepResult, Failure> {
-    // New members need a moment to open the streams by which they notice a crash.
-    runner.let_agents_run().await?;
+    runner.let_agents_run(WARM_UP).await?;
     let index = runner.cluster.agents.len() - 2;
     runner.crash_index = index;
     let name = runner.cluster.agents[index].name.clone();
@@ -87,7 +91,8 @@ fn detection_table(runner: &Runner, crash: Instant, crashed: &str) -> String {
             Some(by) => by,
             None => "",
         };
-        [seconds(first.at - crash), format!("{by} ({})", first.event.reason.as_str())]
+        let cause = Reader::Person.cause(kind.as_str(), first.event.reason.as_str());
+        [seconds(first.at - crash), format!("{by} ({cause})")]
     };
     let mut rows = Vec::new();
     for node in runner.cluster.running() {
@@ -124,7 +129,7 @@ pub(crate) async fn leave(runner: &mut Runner) -> Result<StepResult, Failure> {
     runner.pause().await?;
     let index = runner.cluster.agents.len() - 1;
     let name = runner.cluster.agents[index].name.clone();
-    runner.print_title(4, "leave", &format!("{name} leaves gracefully"))?;
+    runner.print_title(5, "leave", &format!("{name} leaves gracefully"))?;
     let start = Instant::now();
     if let Some(node) = runner.cluster.mark_left(index) {
         tokio::spawn(boxed(async move { node.leave().await }));
@@ -134,7 +139,8 @@ pub(crate) async fn leave(runner: &mut Runner) -> Result<StepResult, Failure> {
         Some(format!("{observer} has not seen {name} leave"))
     };
     let duration = runner.wait_until_solved(start, find_problem).await?;
-    for observed in &runner.events {
+    // A busy machine may have stretched its stall into a death before.
+    for observed in runner.events.iter().filter(|observed| observed.at >= start) {
         if observed.event.kind == EventKind::Died && observed.event.name == name {
             return Err(Failure::Failed(format!("{} marked {name} as dead", observed.observer)));
         }
