@@ -2,9 +2,11 @@
 //! input ends. Its seeds can be agents, or further copies of this program.
 //!
 //! ```sh
-//! cargo run --example bare -- a 127.0.0.1:7950
+//! cargo run --example bare -- a 127.0.0.1:7950 127.0.0.1:7951
 //! cargo run --example bare -- b 127.0.0.1:7951 127.0.0.1:7950
 //! ```
+//!
+//! Give the first member seeds too, or it may not rejoin after a restart.
 //!
 //! Use it only in a network that you trust. The front page of `swim-core` says what it lacks.
 

@@ -2,9 +2,11 @@
 //! the peers. It runs until you end it. `docs/tasks/moving-from-foca.md` explains it.
 //!
 //! ```sh
-//! cargo run --example from_foca -- a 127.0.0.1:7950
+//! cargo run --example from_foca -- a 127.0.0.1:7950 127.0.0.1:7951
 //! cargo run --example from_foca -- b 127.0.0.1:7951 127.0.0.1:7950
 //! ```
+//!
+//! Give the first member seeds too, or it may not rejoin after a restart.
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -61,7 +61,11 @@ impl Node {
         EventStream::new(log, position)
     }
 
-    /// Returns a snapshot, and all events after it. No change is in both, and none is in neither.
+    /// Returns a snapshot, and all events after it. No event is lost between the two, and the
+    /// snapshot includes none of them.
+    ///
+    /// Standby and isolation change the members without an event. So use [`watch`](Self::watch) to
+    /// keep a ring or a copy of the list current.
     ///
     /// # Errors
     /// The node has stopped.

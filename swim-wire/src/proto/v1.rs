@@ -28,7 +28,9 @@ pub struct Packet {
 #[non_exhaustive]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExtensionFrame {
-    /// ID of the extension: the 32-bit FNV-1a hash of its name.
+    /// ID of the extension. Three IDs are fixed: 1 for the packets of a link, 2 for the second
+    /// revision of extensions, which is only listed in `swim.ext`, and 3 for questions about unlisted
+    /// members. Any other ID is the 32-bit FNV-1a hash of the extension's name, such as "swim.kv.v1".
     #[prost(uint32, tag = "1")]
     pub extension: u32,
     /// Name of the sender on a stream, which does not show its port. Empty in a datagram.
@@ -109,11 +111,25 @@ pub struct Probe {
     /// Sequence number. The prober chooses it, and the answer repeats it. Some are special:
     ///    bit 62 in a ping_req   the relay is to ping by stream too
     ///    bit 61 in a nack       the target's host has refused the relay's connection
+    ///    bit 60 in a ping_req   asks for the result of the relay's own pings; the nack keeps the bit
+    ///                           if they have failed
     ///    bits 48-63 in a nack   the receipt for the query with this ID; bit 0 is
     ///                           inverted to confirm an ack, and bit 1 to confirm an answer
-    ///    2^63 + 2 in a ping     asks to leave this stream open; the ack has 2^63 + 3 if it stays open
+    ///    2^63 in a ping         goes with the question whether the receiver reaches a joining node
+    ///    2^63 + 1 in a ping     checks that the receiver accepts streams; only before release 0.6.0
+    ///    2^63 + 2 in a ping     asks to leave this stream open
+    ///    2^63 + 3 in its ack    the stream stays open for up to 200 s
+    ///    2^63 + 4 in a ping     goes with the question whether a member is still at its address
+    ///    2^63 + 5 in an ack     goes before 2^63 + 3: the stream stays open for an hour instead
     ///    2^63 + 6 in an ack     goes with a join request whose sender would follow a referral
     ///    2^63 + 7 in an ack     goes with a join request that follows a referral
+    /// 2^63 is 9223372036854775808. Any other number with bit 63 is random, and means:
+    ///    in a ping from "?"     a challenge, which validates an address; "?" is repeated as padding
+    ///    in a ping from "?join" asks whether the receiver joins by datagram; if not, it sends no ack
+    ///    in a member's ping     asks for the digest of the ticket for that member, which comes in an
+    ///                           ack before the usual one
+    ///    in an ack that opens a link or goes with a frame by stream: the sender's ticket
+    /// A ping_req whose target is its sender asks whether the receiver knows the sender as a member.
     #[prost(uint64, tag = "1")]
     pub seq: u64,
     /// The prober in a ping or ping_req, the probed member in an ack, the relay in a nack.
