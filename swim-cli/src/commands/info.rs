@@ -49,7 +49,20 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         return answer.print(|info| to_text(info, reader));
     }
     let (columns, rows) = terminal_size();
-    answer.print(|info| info_screen::to_text(info, columns, rows))
+    answer.print(|info: &InfoBody| {
+        let tls_mode = if info.certificate.is_some() { tls_mode(&args.client) } else { None };
+        info_screen::to_text(info, tls_mode.as_deref(), columns, rows)
+    })
+}
+
+/// Returns the setting `tls_mode`. A client without all rights cannot read it, and an embedded API
+/// has no settings.
+fn tls_mode(client: &Client) -> Option<String> {
+    let body: serde_json::Value = client.get("/v1/settings", &[]).ok()?.parse().ok()?;
+    let settings = &body["settings"];
+    // The answer lacks the settings that have their default.
+    let mode = settings["tls_mode"].as_str().unwrap_or("require");
+    (settings["transport"] == "quic").then(|| mode.to_owned())
 }
 
 /// Returns the columns and rows of the terminal. A serial console may report none.

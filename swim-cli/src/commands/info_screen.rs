@@ -21,7 +21,12 @@ const NOTABLE_UPDATES: usize = 100;
 const NOTABLE_STREAMS: usize = 32;
 
 /// Returns the text for a terminal of this size, on which the problems must stay in sight.
-pub(super) fn to_text(info: &InfoBody, columns: usize, rows: usize) -> String {
+pub(super) fn to_text(
+    info: &InfoBody,
+    tls_mode: Option<&str>,
+    columns: usize,
+    rows: usize,
+) -> String {
     let fits = |text: &str| {
         let plain = strip_str(text).to_string();
         let heights = plain.lines().map(|line| line.chars().count().div_ceil(columns).max(1));
@@ -29,7 +34,7 @@ pub(super) fn to_text(info: &InfoBody, columns: usize, rows: usize) -> String {
         heights.sum::<usize>() < rows
     };
     let problems = line("problems", &info::problems(info));
-    let mut groups = groups(info);
+    let mut groups = groups(info, tls_mode);
     groups[0].insert_str(0, &problems);
     let screen = |separator: &str, accusation_count: usize| {
         let accusations = accusations(info, accusation_count);
@@ -50,7 +55,7 @@ pub(super) fn to_text(info: &InfoBody, columns: usize, rows: usize) -> String {
 }
 
 /// Formats the groups. Each lists its labels, and whether that line has something to say.
-fn groups(info: &InfoBody) -> [String; 4] {
+fn groups(info: &InfoBody, tls_mode: Option<&str>) -> [String; 4] {
     let counter = |name| info.counters.get(name).copied().unwrap_or_default();
     let is_table_nearly_full = info.members_held >= info.max_members - info.max_members / 10;
     let is_slow = info.local_health > 0;
@@ -115,7 +120,10 @@ fn groups(info: &InfoBody) -> [String; 4] {
         // The label of `refuted` for scripts suggests false deaths, but most are only suspicions.
         let piped_label = if label == "refuted" { "false positives" } else { label };
         match fields.iter().find(|(it, ..)| *it == piped_label) {
-            Some((.., value)) => format!("{value}{}", remark(info, label)),
+            Some((.., value)) if label == "sealing" => {
+                format!("{value} ({})", encryption(info, tls_mode))
+            }
+            Some((.., value)) => format!("{value}{}", remark(label)),
             None => counter(label).to_string(),
         }
     };
@@ -125,17 +133,29 @@ fn groups(info: &InfoBody) -> [String; 4] {
     })
 }
 
+/// Says what happens to plaintext. With a shared key and a certificate, the stricter mode decides.
+fn encryption(info: &InfoBody, tls_mode: Option<&str>) -> String {
+    const MODES: [(&str, &str); 4] = [
+        ("off", "encryption is off: all traffic is plaintext"),
+        ("accept", "plaintext is still sent and accepted"),
+        ("send", "sends encrypted, but still accepts plaintext"),
+        ("require", "encryption is required"),
+    ];
+    let position = |mode: &str| MODES.iter().position(|(name, _)| *name == mode);
+    let has_quic = info.certificate.is_some() && info.sealing != "require";
+    match (position(&info.sealing), tls_mode.and_then(position)) {
+        (_, None) if has_quic => {
+            "QUIC: tls_mode decides, which needs all rights to read".to_owned()
+        }
+        (key, Some(quic)) if key < Some(quic) => format!("QUIC: {}", MODES[quic].1),
+        (Some(key), _) => MODES[key].1.to_owned(),
+        (None, _) => "the agent does not say whether it encrypts".to_owned(),
+    }
+}
+
 /// Returns the words after a value that does not explain itself.
-fn remark(info: &InfoBody, label: &str) -> &'static str {
+fn remark(label: &str) -> &'static str {
     match label {
-        "sealing" => match info.sealing.as_str() {
-            "off" if info.certificate.is_some() => " (QUIC encrypts instead, and is required)",
-            "off" => " (encryption is off: all traffic is plaintext)",
-            "accept" => " (plaintext is still sent and accepted)",
-            "send" => " (sends encrypted, but plaintext is still accepted)",
-            "require" => " (encryption is required)",
-            _ => " (the agent does not say whether it encrypts)",
-        },
         "tolerated pause" => " (a shorter silence is not reported as a death)",
         "suspicion timeout" => " (an unconfirmed suspect gets this longer time)",
         "refuted" => " of all suspicions and deaths",
@@ -185,7 +205,7 @@ mod tests {
     }
 
     fn value(info: &InfoBody, label: &str) -> Option<String> {
-        let text = to_text(info, 80, 24);
+        let text = to_text(info, None, 80, 24);
         let start = format!("{label:<LABEL_WIDTH$}");
         text.lines().find_map(|line| line.strip_prefix(&start)).map(str::to_owned)
     }
@@ -231,7 +251,7 @@ mod tests {
 
     #[test]
     fn healthy_agent_shows_only_what_matters() {
-        let text = to_text(&agent(json!({})), 80, 24);
+        let text = to_text(&agent(json!({})), None, 80, 24);
         let labels = text.lines().map(|line| line.split("  ").next().unwrap());
         let expected = "problems,ready,members,,name,cluster,version,uptime,address,\
             why this address,HTTP API,,sealing,,tolerated pause,crash evidence,,";
@@ -245,10 +265,10 @@ mod tests {
             "standstill": {"lasted_ms": 1, "age_ms": 1}, "counters": {"late_wakeups": 3},
             "accusations": many_accusations(),
         }));
-        let text = strip_str(&to_text(&info, 80, 24)).to_string();
+        let text = strip_str(&to_text(&info, None, 80, 24)).to_string();
         assert!(text.lines().count() < 24 && text.lines().all(|it| it.len() <= 80), "{text}");
         assert!(value(&info, "accusations").is_some(), "{text}");
-        assert_eq!(to_text(&info, 80, 60).matches("(learned by gossip)").count(), 8);
+        assert_eq!(to_text(&info, None, 80, 60).matches("(learned by gossip)").count(), 8);
     }
 
     #[test]
@@ -273,7 +293,7 @@ mod tests {
     #[test]
     fn problems_stay_in_sight_on_any_terminal() {
         for rows in [10, 24, 80] {
-            let text = to_text(&troubled_agent(), 200, rows);
+            let text = to_text(&troubled_agent(), None, 200, rows);
             let in_sight = text.lines().rev().take(rows - 1);
             assert_eq!(in_sight.filter(|line| line.starts_with("problems")).count(), 1, "{text}");
             assert!(text.ends_with(HINT.trim_end()), "{text}");
@@ -282,15 +302,28 @@ mod tests {
 
     #[test]
     fn sealing_says_what_happens_to_plaintext() {
-        for (fields, expected) in [
-            (json!({"sealing": "off"}), "off (encryption is off"),
-            (json!({"sealing": "accept"}), "accept (plaintext is still sent"),
-            (json!({"sealing": "send"}), "send (sends encrypted, but plaintext is still accepted"),
-            (json!({"sealing": "require"}), "require (encryption is required"),
-            (json!({"sealing": "off", "certificate": certificate()}), "off (QUIC encrypts"),
+        for (sealing, expected) in [
+            ("off", "off (encryption is off"),
+            ("accept", "accept (plaintext is still sent"),
+            ("send", "send (sends encrypted, but still accepts plaintext"),
+            ("require", "require (encryption is required"),
         ] {
-            let shown = value(&agent(fields), "sealing").unwrap();
+            let shown = value(&agent(json!({"sealing": sealing})), "sealing").unwrap();
             assert!(shown.starts_with(expected), "{shown}");
+        }
+    }
+
+    #[test]
+    fn stricter_of_key_and_certificate_decides() {
+        for (sealing, tls_mode, expected) in [
+            ("off", Some("accept"), "QUIC: plaintext is still sent and accepted"),
+            ("off", Some("require"), "QUIC: encryption is required"),
+            ("send", Some("accept"), "sends encrypted, but still accepts plaintext"),
+            ("off", None, "QUIC: tls_mode decides, which needs all rights to read"),
+            ("require", None, "encryption is required"),
+        ] {
+            let info = agent(json!({"sealing": sealing, "certificate": certificate()}));
+            assert_eq!(encryption(&info, tls_mode), expected);
         }
     }
 }
