@@ -116,7 +116,8 @@ fn member_summary(event: &EventBody, length: Length) -> String {
 }
 
 fn member_details(event: &EventBody, reader: Reader) -> String {
-    let old_state = event.old_state.as_deref().unwrap_or("-");
+    let no_state = if reader == Reader::Person && event.kind == "joined" { "new" } else { "-" };
+    let old_state = event.old_state.as_deref().unwrap_or(no_state);
     let new_state = event.state.as_deref().unwrap_or("-");
     let by = match &event.by {
         Some(by) if is_own_refutation(event) => format!(" accused by {}", printable(by)),
@@ -165,6 +166,15 @@ mod tests {
             "T  died       n\\n2  127.0.0.1:1  suspect -> dead by n1 (suspicion_expired)"
         );
         assert!(super::to_text(data, Reader::Person).unwrap().ends_with("by n1 (went silent)"));
+    }
+
+    #[test]
+    fn joined_member_is_new_only_for_people() {
+        let data = r#"{"type":"joined","name":"b","address":"127.0.0.1:1","old_state":null,
+            "state":"alive","incarnation":"8","by":null,"reason":"rumor","time":"T"}"#;
+        assert!(to_text(data).unwrap().ends_with("  - -> alive (rumor)"));
+        let line = super::to_text(data, Reader::Person).unwrap();
+        assert!(line.ends_with("  new -> alive (learned by gossip)"), "{line}");
     }
 
     #[test]
