@@ -62,7 +62,7 @@ impl Node {
     }
 
     /// Returns a snapshot, and all events after it. No event is lost between the two, and the
-    /// snapshot includes none of them.
+    /// snapshot does not include the changes that those events report.
     ///
     /// Standby and isolation change the members without an event. So use [`watch`](Self::watch) to
     /// keep a ring or a copy of the list current.
