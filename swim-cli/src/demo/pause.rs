@@ -11,6 +11,10 @@ use crate::demo::steps::{StepResult, find_missing_members};
 use crate::output;
 use crate::output::failure::Failure;
 
+/// The time that the answers of the resumed agent may need to reach the others, and to be read.
+/// It is one probe interval of the demo's profile.
+const ANSWER_TIME: Duration = Duration::from_millis(500);
+
 /// The observations of the step.
 struct Stall<'a> {
     name: &'a str,
@@ -50,6 +54,7 @@ pub(crate) async fn stall(runner: &mut Runner) -> Result<StepResult, Failure> {
     };
     let (suspecting, has_died) = (observers(EventKind::Suspected), observers(EventKind::Died) > 0);
     let stall = Stall { name: &name, lasted, tolerated, suspecting, has_died };
+    stall.check()?;
     if stall.was_stretched() {
         runner.print_warning(lasted, &stall.text())?;
     } else {
@@ -58,16 +63,15 @@ pub(crate) async fn stall(runner: &mut Runner) -> Result<StepResult, Failure> {
     Ok(stall.result())
 }
 
-/// Blocks the thread of a node, and returns for how long.
+/// Blocks the thread of a node, and returns the time until the node works again.
 async fn block(node: Node, duration: Duration) -> Result<Duration, Failure> {
     let start = Instant::now();
-    let kv = node.kv();
     // The node's own task calls this function, and answers no probe meanwhile.
-    let blocked = kv.modify(move |_, _| {
-        std::thread::sleep(duration);
-        start.elapsed()
-    });
-    blocked.await.map_err(failed)
+    node.kv().modify(move |_, _| std::thread::sleep(duration)).await.map_err(failed)?;
+    // After the sleep, that thread or the thread of the other agents may still wait for the CPU.
+    // A further request needs both threads, as the answer to a probe does.
+    node.info().await.map_err(failed)?;
+    Ok(start.elapsed())
 }
 
 fn failed(error: impl std::fmt::Display) -> Failure {
@@ -75,9 +79,21 @@ fn failed(error: impl std::fmt::Display) -> Failure {
 }
 
 impl Stall<'_> {
-    /// A death shows a longer silence too: the thread may wait for the CPU after its sleep.
     fn was_stretched(&self) -> bool {
-        self.lasted >= self.tolerated || self.has_died
+        self.lasted + ANSWER_TIME >= self.tolerated
+    }
+
+    /// Fails if the agent was reported dead, although its stall was short enough.
+    fn check(&self) -> Result<(), Failure> {
+        if self.has_died && !self.was_stretched() {
+            return Err(Failure::Failed(format!(
+                "{} was reported dead after a stall of {}, although {} are tolerated",
+                self.name,
+                seconds(self.lasted),
+                seconds(self.tolerated)
+            )));
+        }
+        Ok(())
     }
 
     fn text(&self) -> String {
@@ -85,7 +101,7 @@ impl Stall<'_> {
         if self.was_stretched() {
             let end = if self.has_died { "was reported dead, and is back" } else { "is alive" };
             return format!(
-                "this machine is busy: the stall outlasted the tolerated {}\n{:12}{name} {end}",
+                "this machine is busy and stretched the stall (tolerated: {})\n{:12}{name} {end}",
                 seconds(self.tolerated),
                 ""
             );
@@ -127,9 +143,18 @@ mod tests {
     }
 
     #[test]
+    fn death_after_a_short_stall_fails() {
+        for lasted_ms in [1_250, 1_999] {
+            assert!(stall(lasted_ms, true).check().is_err());
+            assert!(stall(lasted_ms, false).check().is_ok());
+        }
+    }
+
+    #[test]
     fn stretched_stall_claims_no_success() {
-        for (lasted_ms, has_died) in [(2_500, false), (4_000, true), (1_250, true)] {
+        for (lasted_ms, has_died) in [(2_500, false), (4_000, true), (2_000, true)] {
             let stall = stall(lasted_ms, has_died);
+            assert!(stall.check().is_ok());
             assert!(stall.text().starts_with("this machine is busy"));
             assert_eq!(stall.text().contains("reported dead"), has_died);
             assert_eq!(stall.result().effect, "a busy machine stretched a pause");
