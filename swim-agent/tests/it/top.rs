@@ -209,7 +209,7 @@ fn member_details_show_a_growing_history() {
     screen.press("\x1b[B\r");
     screen.until("no events");
     other.process.kill();
-    screen.until("died          n2 by n1 (went silent)");
+    screen.until("died          n2 (went silent, suspected by n1)");
     screen.until("pinged ");
     // The agent is gone, but the history of the member is still shown.
     drop(seed);

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use swim_admin::routes::events::{EventBody, StreamBody};
 
 use crate::commands::event::shortened_payload;
-use crate::output::cause::Reader;
+use crate::output::cause::{self, Reader};
 use crate::output::failure::Failure;
 use crate::output::length::Length;
-use crate::output::{self, printable};
+use crate::output::{self, printable, wrap};
 
 /// The escaped parts of a line.
 #[derive(Debug)]
@@ -79,6 +79,11 @@ impl EventLine {
     }
 }
 
+/// Formats an event for a terminal with this many columns.
+pub(crate) fn to_screen(data: &str, columns: usize) -> Result<String, Failure> {
+    Ok(wrap::line(&to_text(data, Reader::Person)?, columns, wrap::ENTRY_INDENT))
+}
+
 /// Formats an event as one coloured line.
 pub(crate) fn to_text(data: &str, reader: Reader) -> Result<String, Failure> {
     let line = EventLine::parse_with(data, reader, |event| {
@@ -94,21 +99,23 @@ fn is_own_refutation(event: &EventBody) -> bool {
     event.kind == "refuted" && event.old_state == event.state && event.old_address.is_none()
 }
 
+/// Names the source of an event, unless that is the member itself.
+fn source(event: &EventBody, length: Length) -> String {
+    match &event.by {
+        Some(by) if *by != event.name => {
+            cause::source(&event.kind, &event.reason, &length.name(by), is_own_refutation(event))
+        }
+        _ => String::new(),
+    }
+}
+
 /// Describes the event of a member as the web page does, with the cause right after the name.
 fn member_summary(event: &EventBody, length: Length) -> String {
     let cause = match changed_metadata(&event.changed).strip_prefix(' ') {
         Some(changed) => changed.to_owned(),
         None => Reader::Person.cause(&event.kind, &event.reason),
     };
-    let mut text = format!("{}  {cause}", length.name(&event.name));
-    if let Some(by) = event.by.as_ref().filter(|by| **by != event.name) {
-        let verb = match event.kind.as_str() {
-            "suspected" | "died" if event.reason != "crashed" => "suspected",
-            _ if is_own_refutation(event) => "accused",
-            _ => "reported",
-        };
-        text.push_str(&format!(", {verb} by {}", length.name(by)));
-    }
+    let mut text = format!("{}  {cause}{}", length.name(&event.name), source(event, length));
     if event.kind == "joined" || event.old_address.is_some() {
         text.push_str(&format!(", at {}", printable(&event.address)));
     }
@@ -119,7 +126,12 @@ fn member_details(event: &EventBody, reader: Reader) -> String {
     let no_state = if reader == Reader::Person && event.kind == "joined" { "new" } else { "-" };
     let old_state = event.old_state.as_deref().unwrap_or(no_state);
     let new_state = event.state.as_deref().unwrap_or("-");
+    let mut reason = reader.cause(&event.kind, &event.reason);
+    if reader == Reader::Person {
+        reason.push_str(&source(event, Length::Whole));
+    }
     let by = match &event.by {
+        _ if reader == Reader::Person => String::new(),
         Some(by) if is_own_refutation(event) => format!(" accused by {}", printable(by)),
         Some(by) => format!(" by {}", printable(by)),
         None => String::new(),
@@ -131,7 +143,6 @@ fn member_details(event: &EventBody, reader: Reader) -> String {
         address = printable(&event.address),
         old = printable(old_state),
         new = printable(new_state),
-        reason = reader.cause(&event.kind, &event.reason),
     )
 }
 
@@ -165,7 +176,17 @@ mod tests {
             line,
             "T  died       n\\n2  127.0.0.1:1  suspect -> dead by n1 (suspicion_expired)"
         );
-        assert!(super::to_text(data, Reader::Person).unwrap().ends_with("by n1 (went silent)"));
+    }
+
+    #[test]
+    fn terminal_gets_the_whole_cause_of_top() {
+        let data = r#"{"type":"died","name":"n2","address":"127.0.0.1:1","old_state":"suspect",
+            "state":"dead","incarnation":"8","by":"n1","reason":"crashed",
+            "time":"2026-11-24T12:00:01.123Z"}"#;
+        let text = super::to_screen(data, 80).unwrap();
+        assert!(text.ends_with("suspect -> dead\n      (crashed, reported by n1)"), "{text}");
+        assert_eq!(super::EventLine::parse(data).unwrap().details, "n2  crashed, reported by n1");
+        assert!(to_text(data).unwrap().ends_with("suspect -> dead by n1 (crashed)"));
     }
 
     #[test]

@@ -3,13 +3,12 @@
 use std::cmp::Reverse;
 use std::fmt::Write as _;
 
-use anstream::adapter::strip_str;
 use swim_admin::routes::history::{IncidentBody, ProbeBody};
 use swim_admin::routes::members::MemberDetailBody;
 use swim_cluster::Reason;
 
-use crate::output;
-use crate::output::cause::Reader;
+use crate::output::cause::{self, Reader};
+use crate::output::{self, wrap};
 
 /// Formats the incidents of a member and the changes of its instances, the latest first. Each has
 /// the word that gives its colour.
@@ -37,29 +36,15 @@ pub(crate) fn for_screen(body: &MemberDetailBody, columns: usize) -> String {
         let is_probe = kind == "probe_failed";
         failed_probes += usize::from(is_probe);
         let shown = if is_probe && failed_probes > 1 { 1 } else { usize::MAX };
-        text.extend(lines.lines().take(shown).map(|line| wrapped(line, columns)));
+        for line in lines.lines().take(shown) {
+            text.push_str(&wrap::line(line, columns, INDENT.len()));
+            text.push('\n');
+        }
     }
     if failed_probes > 1 {
         text.push_str("swim info NAME | less shows the details of all probes.\n");
     }
     text
-}
-
-/// Breaks a line between words, and indents the rest.
-fn wrapped(line: &str, columns: usize) -> String {
-    let mut text = String::new();
-    let mut column = 0;
-    for word in line.split_inclusive(' ') {
-        let width = strip_str(word).to_string().chars().count();
-        let visible = width - usize::from(word.ends_with(' '));
-        if column > INDENT.len() && column + visible > columns {
-            text = format!("{}\n{INDENT}", text.trim_end());
-            column = INDENT.len();
-        }
-        text.push_str(word);
-        column += width;
-    }
-    text + "\n"
 }
 
 /// Formats the time of an entry. A screen needs the room of the date, if the age implies it.
@@ -81,18 +66,24 @@ pub(crate) fn first_line(incident: &IncidentBody, agent: &str, reader: Reader) -
         kind = output::printable(&incident.kind),
         name = output::printable(&incident.name),
     );
+    // If the agent refutes an accusation against itself, `by` is the accusing member.
+    let is_own_refutation =
+        incident.kind == "refuted" && incident.old_address.is_none() && incident.name == agent;
+    let mut source = String::new();
     // Writing to a string cannot fail.
     if let Some(by) = &incident.by
         && (reader == Reader::Script || *by != incident.name)
     {
-        // If the agent refutes an accusation against itself, `by` is the accusing member.
-        let is_own_refutation =
-            incident.kind == "refuted" && incident.old_address.is_none() && incident.name == agent;
-        let accused = if is_own_refutation { " accused" } else { "" };
-        let _ = write!(text, "{accused} by {}", output::printable(by));
+        let by = output::printable(by);
+        if let (Reader::Person, Some(reason)) = (reader, &incident.reason) {
+            source = cause::source(&incident.kind, reason, &by, is_own_refutation);
+        } else {
+            let accused = if is_own_refutation { " accused" } else { "" };
+            let _ = write!(text, "{accused} by {by}");
+        }
     }
     if let Some(reason) = &incident.reason {
-        let _ = write!(text, " ({})", reader.cause(&incident.kind, reason));
+        let _ = write!(text, " ({}{source})", reader.cause(&incident.kind, reason));
     }
     if incident.kind == "died" && reader == Reader::Script {
         let has_crashed = incident.reason.as_deref() == Some(Reason::Crashed.as_str());
@@ -176,7 +167,7 @@ mod tests {
             "by":"n9","reason":"suspicion_expired"}"#;
         assert_eq!(
             text(json, Reader::Person),
-            "  12:00:01.123Z       0s ago  died          n2 by n9 (went silent)\n"
+            "  12:00:01.123Z       0s ago  died          n2 (went silent, suspected by n9)\n"
         );
         assert_eq!(
             plain(json),

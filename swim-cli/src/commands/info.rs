@@ -12,10 +12,14 @@ use swim_cluster::diagnostics::new_name;
 
 use crate::client::{Client, address};
 use crate::commands::{history, info_screen};
-use crate::output;
 use crate::output::cause::Reader;
 use crate::output::failure::Failure;
 use crate::output::instance::InstanceText;
+use crate::output::{self, wrap};
+
+/// The widths of the labels of a member, and of the labels in the list of all values.
+const MEMBER_LABEL_WIDTH: usize = 22;
+const LABEL_WIDTH: usize = 33;
 
 /// The key of the suspicion timeout, and its description on a terminal.
 const SUSPICION_TIMEOUT: &str = "suspicion_timeout_ms";
@@ -39,14 +43,18 @@ pub struct Args {
 /// Sends one request and prints the answer.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let reader = Reader::of_stdout();
+    let wrapped = |text: String, label_width| match reader {
+        Reader::Person => wrap::fields(&text, terminal_size().0, label_width),
+        Reader::Script => text,
+    };
     if let Some(name) = &args.name {
         let body = args.client.get(&path(name), &[])?;
-        return body.print(|member| member_text(member, reader));
+        return body.print(|member| wrapped(member_text(member, reader), MEMBER_LABEL_WIDTH));
     }
     let query = if args.explain { vec![("explain", "true".to_owned())] } else { Vec::new() };
     let answer = args.client.get("/v1/info", &query)?;
     if args.explain || reader == Reader::Script {
-        return answer.print(|info| to_text(info, reader));
+        return answer.print(|info| wrapped(to_text(info, reader), LABEL_WIDTH));
     }
     let (columns, rows) = terminal_size();
     answer.print(|info: &InfoBody| {
@@ -66,7 +74,7 @@ fn tls_mode(client: &Client) -> Option<String> {
 }
 
 /// Returns the columns and rows of the terminal. A serial console may report none.
-fn terminal_size() -> (usize, usize) {
+pub(super) fn terminal_size() -> (usize, usize) {
     match ratatui::crossterm::terminal::size() {
         Ok((columns @ 1.., rows @ 1..)) => (columns.into(), rows.into()),
         _ => (80, 24),
@@ -86,7 +94,7 @@ fn member_text(body: &MemberDetailBody, reader: Reader) -> String {
         let name = [("name", output::printable(&member.name).into_owned())];
         let metadata = [("metadata", output::pairs(&member.metadata))];
         for (label, value) in [&name[..], &output::member::details(member), &metadata].concat() {
-            let _ = writeln!(text, "{label:<22}{value}");
+            let _ = writeln!(text, "{label:<MEMBER_LABEL_WIDTH$}{value}");
         }
     } else if let Some(address) = &body.missing {
         let address = output::printable(address);
@@ -336,8 +344,10 @@ fn to_text(info: &InfoBody, reader: Reader) -> String {
 fn write_field(text: &mut String, label: &str, value: &str, description: Option<&str>) {
     // Writing to a string cannot fail.
     let _ = match description {
-        Some(about) => writeln!(text, "{label:<33}{value:<34}  {}", output::printable(about)),
-        None => writeln!(text, "{label:<33}{value}"),
+        Some(about) => {
+            writeln!(text, "{label:<LABEL_WIDTH$}{value:<34}  {}", output::printable(about))
+        }
+        None => writeln!(text, "{label:<LABEL_WIDTH$}{value}"),
     };
 }
 

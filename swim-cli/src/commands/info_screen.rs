@@ -8,6 +8,7 @@ use swim_admin::routes::info::InfoBody;
 
 use crate::commands::{history, info};
 use crate::output::cause::Reader;
+use crate::output::wrap;
 
 /// Width of the longest label, and two spaces.
 const LABEL_WIDTH: usize = 19;
@@ -44,14 +45,15 @@ pub(super) fn to_text(
     // A full screen gives up the older accusations first, and then the empty lines.
     for separator in ["\n", ""] {
         for count in (0..=info.accusations.len()).rev() {
-            let text = screen(separator, count);
+            let text = wrap::fields(&screen(separator, count), columns, LABEL_WIDTH);
             if fits(&text) {
-                return text.trim_end().to_owned();
+                return text;
             }
         }
     }
     let text = screen("", 0);
-    format!("{}{problems}{}", text.trim_end_matches(HINT), HINT.trim_end())
+    let text = format!("{}{problems}{HINT}", text.trim_end_matches(HINT));
+    wrap::fields(&text, columns, LABEL_WIDTH)
 }
 
 /// Formats the groups. Each lists its labels, and whether that line has something to say.
@@ -268,7 +270,23 @@ mod tests {
         let text = strip_str(&to_text(&info, None, 80, 24)).to_string();
         assert!(text.lines().count() < 24 && text.lines().all(|it| it.len() <= 80), "{text}");
         assert!(value(&info, "accusations").is_some(), "{text}");
-        assert_eq!(to_text(&info, None, 80, 60).matches("(learned by gossip)").count(), 8);
+        assert_eq!(
+            to_text(&info, None, 80, 60).matches("(learned by gossip, suspected by n3)").count(),
+            8
+        );
+    }
+
+    #[test]
+    fn long_lines_break_between_words() {
+        let why = "no seed has answered so far, and this agent keeps trying to reach each of them";
+        let unready = agent(json!({"ready": false, "unready": why}));
+        for info in [&unready, &troubled_agent()] {
+            let text = |columns| strip_str(&to_text(info, None, columns, 200)).to_string();
+            let (narrow, wide) = (text(80), text(1_000));
+            assert!(narrow != wide && narrow.lines().all(|it| it.len() <= 80), "{narrow}");
+            assert!(narrow.split_whitespace().eq(wide.split_whitespace()), "{narrow}");
+        }
+        assert!(value(&unready, "ready").unwrap().starts_with("no"));
     }
 
     #[test]

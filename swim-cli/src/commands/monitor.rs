@@ -4,7 +4,8 @@ use swim_admin::routes::info::InfoBody;
 use swim_cluster::EventStream;
 
 use crate::client::{Client, Format, Lines};
-use crate::commands::event_line::to_text;
+use crate::commands::event_line::{to_screen, to_text};
+use crate::commands::info::terminal_size;
 use crate::output;
 use crate::output::cause::Reader;
 use crate::output::failure::{self, Failure};
@@ -34,7 +35,10 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let name = output::printable(&info.name);
     failure::print_stderr(&format!("watching {name} at {}", client.http_addr));
     let reader = Reader::of_stdout();
-    client.print_events(lines, |data| to_text(data, reader))
+    client.print_events(lines, |data| match reader {
+        Reader::Person => to_screen(data, terminal_size().0),
+        Reader::Script => to_text(data, reader),
+    })
 }
 
 /// Opens the agent's event stream. It lacks services if the agent is of an older release.

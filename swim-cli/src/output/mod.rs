@@ -10,6 +10,7 @@ pub(crate) mod member;
 pub mod secrets;
 mod stderr;
 pub(crate) mod trouble;
+pub(crate) mod wrap;
 
 use std::io::Write as _;
 

@@ -39,13 +39,14 @@ pub(crate) fn draw_screen(
     theme: &Theme,
     now: Instant,
 ) {
-    let header = header_lines(state, theme, frame.area().width.into(), now);
+    let width = usize::from(frame.area().width);
+    let header = header_lines(state, theme, width, now);
     let events_height = match state.pane {
         Pane::Members if frame.area().height >= MIN_HEIGHT_FOR_EVENTS => {
             // The events also get the lines that they need and the tables leave empty.
             let taken = header.len() + tables_height(state) + 1;
             let spare = usize::from(frame.area().height).saturating_sub(taken);
-            EVENTS_HEIGHT.max(spare.min(1 + state.events.len()) as u16)
+            EVENTS_HEIGHT.max(spare.min(events_pane(state, theme, spare, width).len()) as u16)
         }
         _ => 0,
     };
@@ -64,7 +65,7 @@ pub(crate) fn draw_screen(
         }
         Pane::Services => draw_services(frame, pane_area, state, theme),
         Pane::Details(name) => {
-            draw_lines(frame, pane_area, state, details_pane(state, theme, &name));
+            draw_lines(frame, pane_area, state, details_pane(state, theme, &name, width));
         }
         Pane::Events => {
             // This pane wraps its lines, so it shows whole names.
@@ -73,8 +74,7 @@ pub(crate) fn draw_screen(
         Pane::Help => draw_lines(frame, pane_area, state, help_pane()),
     }
     if events_height > 0 {
-        let lines =
-            events_pane(state, theme, usize::from(events_height) - 1, events_area.width.into());
+        let lines = events_pane(state, theme, usize::from(events_height) - 1, width);
         draw_cut(frame, events_area, lines);
     }
     draw_cut(frame, footer_area, vec![footer_line(state)]);

@@ -9,10 +9,13 @@ use crate::commands::history;
 use crate::output::cause::Reader;
 use crate::output::instance::InstanceText;
 use crate::output::length::Length;
-use crate::output::{member, printable};
+use crate::output::{member, printable, wrap};
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::keys;
 use crate::top::state::TopState;
+
+/// The width of the labels in the details of a member.
+const LABEL_WIDTH: usize = 14;
 
 pub(super) fn help_pane() -> Vec<Line<'static>> {
     let mut lines = vec![Line::styled("Keys", bold())];
@@ -22,23 +25,32 @@ pub(super) fn help_pane() -> Vec<Line<'static>> {
     lines
 }
 
-/// Lists the latest events below a title, at most `max_events`. A line that is wider than `width`
-/// gets shortened names, which leaves room for its cause.
+/// Lists the latest events below a title, in at most `max_lines`. A member's event that is wider
+/// than `width` gets shortened names, which leaves room for its cause. A service's event gets further
+/// lines, because the output of a check can be long.
 pub(super) fn events_pane(
     state: &TopState,
     theme: &Theme,
-    max_events: usize,
+    max_lines: usize,
     width: usize,
 ) -> Vec<Line<'static>> {
     let mut lines = vec![Line::styled("Events, the latest first", bold())];
-    for event in state.events.iter().take(max_events) {
-        let line = |length| {
-            let [time, kind, details] = event.columns(false, length);
-            let kind = Span::styled(kind, theme.style(&event.color));
-            Line::from(vec![time.into(), kind, details.into()])
-        };
-        let whole = line(Length::Whole);
-        lines.push(if whole.width() <= width { whole } else { line(Length::Shortened) });
+    for event in &state.events {
+        let style = theme.style(&event.color);
+        let text = |length| event.columns(false, length).concat();
+        let mut shown = text(Length::Whole);
+        if Span::raw(&shown).width() > width {
+            shown = match event.kind.as_str() {
+                "service" => wrap::line(&shown, width, wrap::ENTRY_INDENT),
+                _ => text(Length::Shortened),
+            };
+        }
+        let event_lines = colored_lines(&shown, &event.kind, style);
+        let used = lines.len() - 1;
+        if used > 0 && used + event_lines.len() > max_lines {
+            break;
+        }
+        lines.extend(event_lines);
     }
     if state.events.is_empty() {
         lines.push(Line::raw("none so far"));
@@ -46,24 +58,33 @@ pub(super) fn events_pane(
     lines
 }
 
-/// Colours the first occurrence of a state or a kind of event in a line.
-fn colored_line(line: &str, state_or_kind: &str, theme: &Theme) -> Line<'static> {
-    match line.split_once(state_or_kind) {
-        Some((before, after)) => Line::from(vec![
+/// Splits a text into lines, and colours the first occurrence of a word in the first line.
+fn colored_lines(text: &str, word: &str, style: Style) -> Vec<Line<'static>> {
+    let line = |(number, line): (usize, &str)| match line.split_once(word) {
+        Some((before, after)) if number == 0 => Line::from(vec![
             Span::raw(before.to_owned()),
-            Span::styled(state_or_kind.to_owned(), theme.style(state_or_kind)),
+            Span::styled(word.to_owned(), style),
             Span::raw(after.to_owned()),
         ]),
-        None => Line::raw(line.to_owned()),
-    }
+        _ => Line::raw(line.to_owned()),
+    };
+    text.lines().enumerate().map(line).collect()
 }
 
 /// Lists the details of a member and its history.
-pub(super) fn details_pane(state: &TopState, theme: &Theme, name: &str) -> Vec<Line<'static>> {
+pub(super) fn details_pane(
+    state: &TopState,
+    theme: &Theme,
+    name: &str,
+    width: usize,
+) -> Vec<Line<'static>> {
+    let entry = |text: &str, word: &str| {
+        colored_lines(&wrap::fields(text, width, LABEL_WIDTH), word, theme.style(word))
+    };
     let mut lines = vec![Line::styled(printable(name).into_owned(), bold())];
     match state.member(name) {
-        Some(member) => lines.extend(member_lines(member, theme)),
-        None => lines.push(field_line("state", "forgotten".to_owned(), theme.style("forgotten"))),
+        Some(member) => lines.extend(member_lines(member, theme, width)),
+        None => lines.extend(field_lines("state", "forgotten", theme.style("forgotten"), width)),
     }
     if let Some(Ok(details)) = state.details(name) {
         let instances = InstanceText::of_member(details);
@@ -71,7 +92,7 @@ pub(super) fn details_pane(state: &TopState, theme: &Theme, name: &str) -> Vec<L
             lines.push(Line::styled("Services", bold()));
         }
         for instance in instances {
-            lines.push(colored_line(&format!("  {}", instance.line()), &instance.status, theme));
+            lines.extend(entry(&format!("  {}", instance.line()), &instance.status));
         }
     }
     lines.push(Line::styled("History, the latest first", bold()));
@@ -86,28 +107,32 @@ pub(super) fn details_pane(state: &TopState, theme: &Theme, name: &str) -> Vec<L
                 lines.push(Line::raw("  no events"));
             }
             for (word, text) in history {
-                let (word, text) = (printable(word), strip_str(&text).to_string());
-                lines.extend(text.lines().map(|line| colored_line(line, &word, theme)));
+                lines.extend(entry(&strip_str(&text).to_string(), &printable(word)));
             }
         }
     }
     lines
 }
 
-fn field_line(title: &str, value: String, style: Style) -> Line<'static> {
-    Line::from(vec![Span::raw(format!("{title:<14}")), Span::styled(value, style)])
+fn field_lines(label: &str, value: &str, style: Style, width: usize) -> Vec<Line<'static>> {
+    let text = wrap::line(&format!("{label:<LABEL_WIDTH$}{value}"), width, LABEL_WIDTH);
+    let line = |line: &str| {
+        let (label, value) = line.split_at_checked(LABEL_WIDTH).unwrap_or((line, ""));
+        Line::from(vec![Span::raw(label.to_owned()), Span::styled(value.to_owned(), style)])
+    };
+    text.lines().map(line).collect()
 }
 
-fn member_lines(member: &MemberBody, theme: &Theme) -> Vec<Line<'static>> {
+fn member_lines(member: &MemberBody, theme: &Theme, width: usize) -> Vec<Line<'static>> {
     let plain = Style::new();
     let mut lines = Vec::new();
     for (label, value) in member::details(member) {
         let style = if label == "state" { theme.style(&member.state) } else { plain };
-        lines.push(field_line(label, value, style));
+        lines.extend(field_lines(label, &value, style, width));
     }
     for (key, value) in &member.metadata {
         let pair = format!("{}={}", printable(key), printable(value));
-        lines.push(field_line("metadata", pair, plain));
+        lines.extend(field_lines("metadata", &pair, plain, width));
     }
     lines
 }

@@ -210,7 +210,7 @@ fn member_details_include_the_history() {
     // An answer about another member, or a later error, changes nothing.
     state.on_details("n2".to_owned(), Err("gone".to_owned()));
     assert!(state.details("n3").is_none());
-    let shown = screen(&mut state, (80, 21));
+    let shown = screen(&mut state, (80, 22));
     let expected = [
         "n2",
         "address       127.0.0.1:1",
@@ -221,13 +221,14 @@ fn member_details_include_the_history() {
         "streams       failing: refused, 0s ago",
         "metadata      role=db",
         "History, the latest first",
-        "  12:00:01.123Z       2s ago  suspected     n2 by n3 (learned by gossip)",
+        "  12:00:01.123Z       2s ago  suspected     n2",
+        "      (learned by gossip, suspected by n3)",
         "      the agent n3 has the details of the probe",
         "  12:00:00.123Z       3s ago  probe_failed  n2",
         "      pinged 700, 400 ms before, no answer",
         "",
     ];
-    assert_eq!(shown[4..18], expected, "{shown:#?}");
+    assert_eq!(shown[4..19], expected, "{shown:#?}");
     // The agent has removed the member meanwhile.
     state.on_answer(info(11_000, 0), members(&[]));
     assert_eq!(screen(&mut state, (60, 21))[5], "state         forgotten");
@@ -387,6 +388,22 @@ fn cause_of_a_death_fits_80_columns() {
     assert_eq!(shown[19], "12:00:00.123Z  died       n2  went silent, suspected by n1");
     assert!(shown[20].ends_with("internal  went silent\u{2026}"), "{shown:#?}");
     assert!(screen(&mut state, (120, 24))[20].contains(long));
+}
+
+#[test]
+fn cause_of_a_failed_check_is_whole() {
+    let mut state = four_members();
+    let change = "web on n1  starting -> critical (tcp: Connection refused)";
+    for _ in 0..9 {
+        state.on_event(event("2026-11-24T12:00:00.123Z", "service", change));
+    }
+    let shown = screen(&mut state, (80, 24));
+    let expected = [
+        "12:00:00.123Z  service    web on n1  starting -> critical",
+        "      (tcp: Connection refused)",
+    ];
+    assert_eq!(shown[11..23], expected.repeat(6), "{shown:#?}");
+    assert_eq!(screen(&mut state, (80, 25))[23], "", "no event is shown in part");
 }
 
 #[test]
