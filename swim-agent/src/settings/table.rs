@@ -112,8 +112,8 @@ settings! {
         /// File with the tokens that allow all requests to the HTTP API and to Consul's API.
         /// Required if other machines can reach either API.
         http_token_file: Option<TokenFile> = token_file(TokenFile::read);
-        /// File with tokens for applications. With them, a client can read, report to TTL checks,
-        /// and change services that are not in the configuration.
+        /// File with tokens for applications. They allow reads, reports to TTL checks, and changes
+        /// to services that are not in the configuration.
         http_service_token_file: Option<TokenFile> = token_file(TokenFile::read_optional);
         /// File with tokens for dashboards. They allow only reads that show no secret.
         http_read_token_file: Option<TokenFile> = token_file(TokenFile::read_optional);

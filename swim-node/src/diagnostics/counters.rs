@@ -46,19 +46,19 @@ counters! {
     streams_failed_no_member,
     /// Messages for streams that were dropped because too many streams were open.
     streams_withheld,
-    /// Rejected packets of other clusters.
+    /// Packets of other clusters, rejected.
     refused_cluster,
-    /// Rejected packets of another major version.
+    /// Packets of another major version, rejected.
     refused_version,
-    /// Packets that were rejected because they exceed a limit of the codec.
+    /// Packets above a limit of the codec, rejected.
     refused_limit,
-    /// Packets that were rejected as malformed.
+    /// Malformed packets, rejected.
     refused_malformed,
-    /// Rejected datagrams and streams from addresses outside the allowed networks.
+    /// Datagrams and streams from addresses outside the allowed networks, rejected.
     refused_address,
     /// Packets to addresses outside the allowed networks, not sent.
     sends_refused,
-    /// Rejected updates about members at addresses outside the allowed networks.
+    /// Updates about members at addresses outside the allowed networks, rejected.
     claims_refused_address,
     /// Updates about unknown members, rejected because the member table was full.
     claims_refused_full,
@@ -72,20 +72,20 @@ counters! {
     comparisons_withheld,
     /// Plaintext packets, rejected because this node requires encryption.
     refused_plain,
-    /// Packets that were rejected because their key is not in the keyring.
+    /// Packets encrypted with a key that is not in the keyring, rejected.
     refused_key,
     /// Packets that failed authentication, rejected: forged, damaged, truncated, of another cluster
     /// with this key, or of another version.
     refused_forged,
-    /// Encrypted packets that were rejected as replayed, or as too old to check.
+    /// Encrypted packets that were replayed or too old to check, rejected.
     refused_replayed,
-    /// Packets that were rejected because this node had encrypted them itself.
+    /// Packets that this node encrypted itself and received again, rejected.
     refused_own,
     /// Encrypted packets, rejected because this node has no keyring.
     refused_sealed,
     /// Plaintext packets that were accepted, because this node does not require encryption yet.
     unsealed_received,
-    /// Queries of `swim keys` that were dropped because they arrived in plaintext.
+    /// Queries of `swim keys` that arrived in plaintext, dropped.
     key_queries_dropped,
     /// Packets that could not be encrypted, not sent.
     seal_errors,
@@ -123,7 +123,7 @@ counters! {
     /// Updates dropped before the member's address was validated: too many arrived, or their
     /// datagram was too short for the amplification limit to allow a ping.
     claims_dropped,
-    /// Rejected requests by non-members to ping a member.
+    /// Requests by non-members to ping a member, rejected.
     relays_refused,
     /// Messages rejected because their sender used a member name for which the transport has not
     /// authenticated it.
