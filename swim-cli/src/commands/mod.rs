@@ -10,7 +10,6 @@ mod force_leave;
 pub mod help;
 pub(crate) mod history;
 pub(crate) mod info;
-mod info_screen;
 mod join;
 mod keygen;
 mod keys;

@@ -1,5 +1,7 @@
 //! `swim info`: shows the state of the agent or of one member.
 
+mod screen;
+
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -11,7 +13,7 @@ use swim_admin::routes::members::MemberDetailBody;
 use swim_cluster::diagnostics::new_name;
 
 use crate::client::{Client, address};
-use crate::commands::{history, info_screen};
+use crate::commands::history;
 use crate::output::cause::Reader;
 use crate::output::failure::Failure;
 use crate::output::instance::InstanceText;
@@ -59,7 +61,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let (columns, rows) = terminal_size();
     answer.print(|info: &InfoBody| {
         let tls_mode = if info.certificate.is_some() { tls_mode(&args.client) } else { None };
-        info_screen::to_text(info, tls_mode.as_deref(), columns, rows)
+        screen::to_text(info, tls_mode.as_deref(), columns, rows)
     })
 }
 
@@ -172,7 +174,7 @@ fn missing_members(missing: &MissingBody) -> String {
 }
 
 /// Lists the fields of the answer: label, key in JSON, and value.
-pub(super) fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
+fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
     let MemberCounts { alive, suspect, dead, left } = info.members;
     let members = format!("{alive} alive, {suspect} suspect, {dead} dead, {left} left");
     let convergence = &info.convergence;
@@ -308,7 +310,7 @@ fn member_limit(info: &InfoBody) -> String {
 const PROBLEMS_DESCRIPTION: &str = "Summary of the lines below: dead, suspect, awaited or missing \
     members, failing services or files, and an agent that is isolated, in maintenance or not ready.";
 
-pub(super) fn problems(info: &InfoBody) -> String {
+fn problems(info: &InfoBody) -> String {
     let texts: Vec<_> = problems::find(info).into_iter().map(|problem| problem.text).collect();
     list_or(&texts, ", ", "none")
 }
