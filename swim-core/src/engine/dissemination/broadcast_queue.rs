@@ -149,7 +149,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         sent: u32,
     ) {
         let owes_profile = self.cx.table.state(member) == Some(MemberState::Alive)
-            || self.queued_update(member).is_some_and(|(_, older)| older.owes_profile);
+            || self.is_profile_under_way(now, member);
         self.dequeue(member);
         self.make_room_in_queue();
         self.dissemination.queue.queued += 1;
@@ -160,6 +160,13 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
             self.hurry_gossip(now);
         }
         self.arm_round(now);
+    }
+
+    /// Returns true if the last Alive of a member is still being gossiped. This node sends its own
+    /// change to few members and soon drops it, while those still pass it on.
+    pub(super) fn is_profile_under_way(&self, now: Time, member: MemberIdx) -> bool {
+        let is_own_change = member == self.cx.table.me && now < self.dissemination.own_change_until;
+        is_own_change || self.queued_update(member).is_some_and(|(_, it)| it.owes_profile)
     }
 
     /// Counts an update that another member gossips as half a transmission of the same queued

@@ -82,8 +82,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         if self.cx.table.others() == 0 {
             self.send_rumor(rumor, Dest::Member(me));
         }
-        let queued = self.queued_update(me);
-        let whole_leave = queued.and_then(|(_, it)| self.whole_leave(rumor, it.owes_profile));
+        let whole_leave = self.whole_leave(rumor, self.is_profile_under_way(now, me));
         self.dissemination.rumors.clear();
         self.dissemination.rumors.extend(whole_leave.into_iter().chain([rumor]));
         let targets = self.cx.sample(self.cx.config.fanout, |_| true);

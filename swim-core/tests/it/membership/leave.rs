@@ -138,6 +138,8 @@ fn metadata_in_leave(options: Options, name: &str, value: &str, wait: f64) -> Ve
 #[test]
 fn leave_carries_only_metadata_under_way() {
     assert_eq!(metadata_in_leave(Options::default(), "a", "retired", 0.0), [true, false]);
+    // The member has used up its transmissions by then, but others have not.
+    assert_eq!(metadata_in_leave(Options::default(), "a", "retired", 0.1), [true, false]);
     assert_eq!(metadata_in_leave(Options::default(), "a", "retired", 10.0), [false]);
 }
 
