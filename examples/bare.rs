@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 use std::{env, error::Error, io, pin::pin, sync::Arc};
 
-use swim_core::{GossipAction, GossipProtocol, Options};
+use swim_core::{GossipAction, GossipProtocol};
 use swim_transport::{BytesMut, NetTransport, Transport};
 use swim_wire::{Codec, Packer, Packet, ProtobufCodec, decode_frame_header, encode_frame_header};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -37,11 +37,9 @@ async fn main() -> Result<()> {
     };
     let seeds = seeds.iter().map(|seed| Ok(seed.parse()?)).collect::<Result<_>>()?;
     let transport = NetTransport::bind(own_address(address)?)?;
-    // The other members recognize a restart by the time of the start.
-    let boot_epoch = UNIX_EPOCH.elapsed()?.as_secs().try_into()?;
-    let options = Options { boot_epoch, ..Options::default() };
     let builder = GossipProtocol::builder(name.as_str().into(), transport.local_addr());
-    let mut core = builder.options(options).build()?;
+    // The other members recognize a restart by the time of the start.
+    let mut core = builder.unix_time(UNIX_EPOCH.elapsed()?).build()?;
     println!("{name} listens at {}", transport.local_addr());
     let (end, ended) = tokio::sync::oneshot::channel();
     std::thread::spawn(|| end.send(io::read_to_string(io::stdin())));

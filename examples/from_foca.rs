@@ -30,9 +30,8 @@ fn main() -> Result<()> {
     let seeds = seeds.iter().map(|seed| Ok(seed.parse()?)).collect::<Result<_>>()?;
     // This socket also sends, because members answer to the source of a datagram.
     let socket = UdpSocket::bind(address)?;
-    let boot_epoch = UNIX_EPOCH.elapsed()?.as_secs().try_into()?;
     let mut driver =
-        Driver::new(name, socket.local_addr()?, Options { boot_epoch, ..Options::lan() })?;
+        Driver::new(name, socket.local_addr()?, UNIX_EPOCH.elapsed()?, Options::lan())?;
     let mut buffer = vec![0; 65_536];
     let mut actions = driver.core.bootstrap(seeds);
     loop {
@@ -72,7 +71,13 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    pub(crate) fn new(name: &str, address: SocketAddr, options: Options) -> Result<Self> {
+    /// The other members recognize a restart by `now`, the time since the Unix epoch.
+    pub(crate) fn new(
+        name: &str,
+        address: SocketAddr,
+        now: Duration,
+        options: Options,
+    ) -> Result<Self> {
         if address.ip().to_canonical().is_unspecified() {
             return Err(
                 format!("other hosts cannot send to {address}: use an IP of this host").into()
@@ -80,7 +85,10 @@ impl Driver {
         }
         // A new address causes an `Event`, but no `MembershipChange`.
         let options = Options { events: true, ..options };
-        let core = GossipProtocol::builder(name.into(), address).options(options).build()?;
+        let core = GossipProtocol::builder(name.into(), address)
+            .unix_time(now)
+            .options(options)
+            .build()?;
         let codec = ProtobufCodec::new("swim")?;
         Ok(Self { core, codec, peers: BTreeMap::new(), is_isolated: false })
     }

@@ -1,9 +1,10 @@
 //! Prepared instances of the state machine, [`Engine`], with members by index.
 
-use swim_core::{
-    Accusers, Change, Config, Dest, Engine, MemberIdx, MemberState, Message, Options, Outgoing,
-    Output, Removal, Rumor, Source, Time, Timer, Timers, Update,
+use swim_core::engine::{
+    Accusers, Change, Config, Dest, Engine, MemberIdx, Message, Outgoing, Output, Removal, Rumor,
+    Source, Timer, Update,
 };
+use swim_core::{MemberState, Options, Time, Timers};
 
 /// Output that counts messages and stores the latest ping.
 #[derive(Debug, Default)]

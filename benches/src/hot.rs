@@ -8,10 +8,10 @@ use std::time::Duration;
 use crate::engine::{Counting, alive_update, drain, engine_with_members, source};
 use crate::member::Swim;
 use crate::{Harness, Node as _, RandomMembers, packets};
-use swim_core::{
-    AdvancedGossipConfig, Config, Coordinate, Dest, DigestRef, Engine, MemberIdx, Message, Options,
-    Outgoing, Output, Time, Timer, Timers, Update,
+use swim_core::engine::{
+    Config, Dest, DigestRef, Engine, MemberIdx, Message, Outgoing, Output, Timer, Update,
 };
+use swim_core::{AdvancedGossipConfig, Coordinate, Options, Time, Timers};
 use swim_wire::{Codec as _, Messages};
 
 /// One operation with its state. [`Harness`] times only parts of an operation; here a whole call
@@ -46,7 +46,7 @@ impl Output<()> for Sent {
         }
     }
 
-    fn changed(&mut self, _: &mut [()], _: swim_core::Change, _: Option<()>) {}
+    fn changed(&mut self, _: &mut [()], _: swim_core::engine::Change, _: Option<()>) {}
 }
 
 /// Creates an engine that learned `members` from the answer to its join and has an empty queue.

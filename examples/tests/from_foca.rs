@@ -30,17 +30,18 @@ impl Cluster {
     fn new() -> Self {
         let (elapsed, drivers, notifications) = Default::default();
         let mut cluster = Self { elapsed, drivers, notifications };
-        cluster.start("a", 1, 1);
+        cluster.start("a", 1, 1_000);
         for (name, host) in [("b", 2), ("c", 3), ("d", 4)] {
-            cluster.start(name, host, 1);
+            cluster.start(name, host, 1_000);
             assert_eq!(cluster.run(5), [MemberUp(name.into(), addr(host))]);
         }
         cluster
     }
 
-    fn start(&mut self, name: &str, host: u8, boot_epoch: u32) {
-        let options = Options { seed: Some(1), boot_epoch, ..Options::lan() };
-        let mut driver = Driver::new(name, addr(host), options).unwrap();
+    fn start(&mut self, name: &str, host: u8, millis: u64) {
+        let options = Options { seed: Some(1), ..Options::lan() };
+        let mut driver =
+            Driver::new(name, addr(host), Duration::from_millis(millis), options).unwrap();
         let origin = driver.core.local_member().last_update;
         driver.core.set_time(origin + self.elapsed);
         self.drivers.insert(addr(host), (driver, origin));
@@ -85,11 +86,11 @@ impl Cluster {
 
 #[test]
 fn restart_at_another_address_is_a_move() {
-    // Also within the second of the first start.
-    for boot_epoch in [2, 1] {
+    // Also within the second of the first start, and with a clock that stands still.
+    for millis in [2_000, 1_001, 1_000] {
         let mut cluster = Cluster::new();
         cluster.drivers.remove(&addr(2));
-        cluster.start("b", 9, boot_epoch);
+        cluster.start("b", 9, millis);
         assert_eq!(cluster.run(30), [MemberMoved("b".into(), addr(9))]);
     }
 }
@@ -124,6 +125,8 @@ fn isolation_and_its_end_are_reported() {
 #[test]
 fn driver_refuses_a_wildcard_address() {
     for address in ["0.0.0.0:7950", "[::]:7950"] {
-        assert!(Driver::new("a", address.parse().unwrap(), Options::lan()).is_err());
+        assert!(
+            Driver::new("a", address.parse().unwrap(), Duration::ZERO, Options::lan()).is_err()
+        );
     }
 }

@@ -71,7 +71,7 @@ pub(crate) fn stored_members(stored: Option<&Stored>) -> Vec<(String, SocketAddr
 impl NodeContext {
     /// Creates the span for the log events of the node's tasks.
     pub(crate) fn span(&self) -> tracing::Span {
-        tracing::info_span!("agent", name = %self.name.escape_debug())
+        tracing::info_span!("agent", name = &*self.name)
     }
 }
 

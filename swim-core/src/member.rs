@@ -110,11 +110,11 @@ impl Member {
     pub const PRUNED: &str = "swim.pruned";
 
     /// Metadata key that lists the extensions of a member; see
-    /// [`Builder::extensions`](crate::Builder::extensions).
+    /// `swim-node`.
     pub const EXTENSIONS: &str = "swim.ext";
 
     /// Metadata key whose value changes when a member
-    /// [steps back](crate::GossipProtocol::step_back), or changes its
+    /// steps back as a leader, or changes its
     /// [standby](crate::MemberRecord::is_standby).
     pub const TERM: &str = "swim.term";
 

@@ -1,7 +1,6 @@
 //! The value of the metadata key [`Member::TERM`]: the count of steps back, and a mark for standby.
 //!
-//! Both share one key, because members of 0.6.0 and 0.7.0 hide it and cause no event for it. They
-//! take each change for a step back, and so pass the lead on.
+//! That both share one key is part of the wire format.
 
 use std::collections::HashMap;
 

@@ -58,8 +58,8 @@ impl ByDepth {
 #[derive(Debug, Default)]
 pub(crate) struct Broadcast {
     pub(crate) tree: Tree,
-    /// By owner, and by whether the reach ignores zones. Beside members of 0.3.0 a node gets both
-    /// kinds, and neither covers the other.
+    /// By owner, and by whether the reach ignores zones. A member that knows only one zone sends
+    /// the one kind and others the other, and neither covers the other.
     duties: BTreeMap<(Arc<str>, bool), (Duty, Instant)>,
     last_round: Option<Instant>,
     next_round: Option<Instant>,

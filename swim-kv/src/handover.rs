@@ -1,7 +1,7 @@
 //! Finds out whether other members have the last version of this node, so that it can leave.
 //!
 //! The question is a frame of `repair`: this node's head, and the wish for the receiver's heads in
-//! the bucket of this node. So members of 0.3.0 reply too, and fetch the version if they lack it.
+//! the bucket of this node. The receivers reply, and fetch the version if they lack it.
 //! `repair` later brings it from these members to all others.
 
 mod race;

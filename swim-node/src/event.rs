@@ -158,7 +158,7 @@ pub struct IncomingQuery {
 
 impl IncomingQuery {
     /// Name of the query that nodes ack and programs do not answer. If its payload is
-    /// `swim.version`, a node since 0.8.0 also answers with its release.
+    /// `swim.version`, a node also answers with its release.
     pub const PING: &'static str = "swim.ping";
     /// Name of the query for key management.
     pub const KEYS: &'static str = "swim.keys";

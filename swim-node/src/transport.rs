@@ -139,8 +139,7 @@ pub enum FailureKind {
     NoListener,
     /// The connection was not accepted: the peer is silent or overloaded.
     NotAccepted,
-    /// The peer accepted the connection and did not answer. It is overloaded or a proxy. Agents
-    /// before 0.3.0 also reject a node in this way.
+    /// The peer accepted the connection and did not answer. It is overloaded or a proxy.
     Unanswered,
     /// The peer is an agent that cannot read the packet.
     Unreadable,

@@ -333,9 +333,8 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Signs a text that other members pass on, so that its receivers can check who wrote it. The
     /// signature has everything that [`verify`](Self::verify) needs, such as a certificate. Nodes
-    /// reject signatures of more than 16 KiB, and those before 0.3.0 of more than 4 KiB.
-    /// Above about 900 bytes, events no longer fit into
-    /// a datagram beside their signature, and are sent by stream.
+    /// reject signatures of more than 16 KiB. Above about 900 bytes, events no longer fit into a
+    /// datagram beside their signature, and are sent by stream.
     ///
     /// The default returns `None`: this transport authenticates nobody.
     fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {

@@ -66,8 +66,7 @@ impl<'a> ExtensionFrame<'a> {
         Ok(frame)
     }
 
-    /// Returns the frames of a protobuf packet. Malformed ones are skipped, as older agents skip
-    /// all.
+    /// Returns the frames of a protobuf packet. Malformed ones are skipped.
     pub(crate) fn all_in(packet: &'a [u8]) -> impl Iterator<Item = Self> {
         let fields = Fields::of("packet", packet).map_while(Result::ok);
         let frames = fields.filter(|field| field.number == packet::FRAMES);

@@ -112,8 +112,7 @@ impl<'c> Packer<'c> {
     ///
     /// Use this on all members or on none. Members with streams, such as the nodes of
     /// `swim-cluster`, send only the first part of a long list by datagram. Among them, a member
-    /// without streams learns the others slowly. It may never list all of over 250 members, or of
-    /// members before 0.6.0.
+    /// without streams learns the others slowly. It may never list all of over 250 members.
     #[must_use]
     pub fn without_streams(mut self) -> Self {
         self.has_streams = false;

@@ -7,7 +7,8 @@ use swim_benches::engine::{Counting, alive_update, engine_with_members, source};
 use swim_benches::member::Swim;
 use swim_benches::{Harness, Node as _, Operation, RandomMembers, SIZES, engine, packets};
 use swim_compare::Suite;
-use swim_core::{Digest, Engine, GossipMessage, Message, Time};
+use swim_core::engine::{Engine, Message};
+use swim_core::{Digest, GossipMessage, Time};
 
 use crate::common;
 

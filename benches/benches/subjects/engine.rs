@@ -6,7 +6,8 @@ use criterion::{BenchmarkGroup, BenchmarkId, Criterion};
 use swim_benches::engine::{Counting, alive_update, drain, engine_with_members, source};
 use swim_benches::{RandomMembers, SIZES};
 use swim_compare::Suite;
-use swim_core::{Engine, Message, Time, Timer};
+use swim_core::Time;
+use swim_core::engine::{Engine, Message, Timer};
 
 /// Benchmarks one operation on an engine at every size. The time includes the choice of random
 /// members, 2 ns each.

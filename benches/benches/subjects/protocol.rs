@@ -64,7 +64,7 @@ fn period_and_ack(c: &mut Criterion) {
             _ => None,
         });
         let (to, seq) = sent.expect("a member is pinged");
-        let from = protocol.member_at(&to).expect("a member").id.clone();
+        let from = protocol.record_at(&to).expect("a member").id.clone();
         protocol.handle_message(to, GossipMessage::Ack { seq, from })
     };
     at_all_sizes(c, "probe round and its ack", |_, _| (), run);

@@ -51,6 +51,6 @@ pub enum MemberChangeKind {
     Restarted,
     /// It has left or died. A death is reported at once, with the keys that have arrived. A leave
     /// waits up to five seconds if the last write is on its way. This node may not know of that write
-    /// if UDP is blocked, or beside members before 0.5.0.
+    /// if UDP is blocked.
     Departed,
 }

@@ -70,8 +70,7 @@ async fn answer(handler: &mut Handler<ReceivedQuery>, query: ReceivedQuery) {
         Some(call) => match timeout_at(query.shared.open.until, catch_future(call)).await {
             Ok(result) => result,
             Err(_) => {
-                let name = query.name().escape_debug();
-                return tracing::debug!(query = %name, "a query expired in its handler");
+                return tracing::debug!(query = query.name(), "a query expired in its handler");
             }
         },
         None => None,
@@ -85,25 +84,27 @@ async fn finish(query: ReceivedQuery, result: Option<Answer>) {
         Some(Ok(payload)) => payload,
         Some(Err(Refusal::Declined(why))) => return query.decline(why),
         Some(Err(Refusal::Failed(message))) => {
-            let (name, message) = (query.name().escape_debug(), message.escape_debug());
-            tracing::warn!(query = %name, "a query handler failed: {message}");
+            let message = message.escape_debug();
+            tracing::warn!(query = query.name(), "a query handler failed: {message}");
             return query.decline(Decline::Failed);
         }
         None => {
-            tracing::error!(query = %query.name().escape_debug(), "a query handler panicked");
+            tracing::error!(query = query.name(), "a query handler panicked");
             return query.decline(Decline::Failed);
         }
     };
     match query.respond(payload).await {
         Ok(()) => {}
         Err(RespondError::Refused(error)) => {
-            let name = query.name().escape_debug();
-            tracing::error!(query = %name, "the answer of a query handler was rejected: {error}");
+            tracing::error!(
+                query = query.name(),
+                "the answer of a query handler was rejected: {error}"
+            );
             query.decline(Decline::Failed);
         }
         // The handler took too long or has answered itself, or one of the two nodes has stopped.
         Err(error) => {
-            tracing::debug!(query = %query.name().escape_debug(), "no answer was sent: {error}");
+            tracing::debug!(query = query.name(), "no answer was sent: {error}");
         }
     }
 }

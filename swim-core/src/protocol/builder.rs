@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::GossipProtocol;
 use super::clock::{Clock, SystemClock};
-use crate::config::{AdvancedGossipConfig, Config, Options, Timers};
+use crate::config::{Config, Options, Timers};
 use crate::error::ConfigError;
 use crate::member::{Member, MemberId};
 use crate::term::{self, StandbyMark};
@@ -74,13 +74,6 @@ impl Builder {
         self
     }
 
-    /// Sets only [`Options::gossip`], and keeps the other options.
-    #[must_use]
-    pub fn config(mut self, config: AdvancedGossipConfig) -> Self {
-        self.options.gossip = config;
-        self
-    }
-
     /// Sets how long a member may be silent without being reported dead, at most a day. With its
     /// own timers and `verify`, this node counts the time itself, whatever other members report.
     ///
@@ -104,14 +97,6 @@ impl Builder {
         self
     }
 
-    /// For a driver that sends each request of a join by stream, and judges the answer itself.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn join_by_stream(mut self) -> Self {
-        self.joins_by_stream = true;
-        self
-    }
-
     /// Sets this node's initial metadata.
     #[must_use]
     pub fn metadata(mut self, metadata: HashMap<String, String>) -> Self {
@@ -119,37 +104,14 @@ impl Builder {
         self
     }
 
-    /// Sets the value of the metadata key [`Member::EXTENSIONS`], by which other members know the
-    /// extensions of this node. An empty list sets no key. The key does not count towards
-    /// [`Options::metadata_limit`], so the limit must leave room for it in a datagram.
-    #[must_use]
-    pub fn extensions(mut self, list: String) -> Self {
-        self.extensions = list;
-        self
-    }
-
-    /// Sets the mark with which this node starts.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn standby_mark(mut self, mark: StandbyMark) -> Self {
-        self.standby_mark = mark;
-        self
-    }
-
-    /// Sets the nanoseconds of this node's boot time, from 0 to 999,999,999, default 0. Read them
-    /// together with [`Options::boot_epoch`], which has the seconds. Without them, other members do
-    /// not notice a restart within one second.
-    #[must_use]
-    pub fn boot_nanos(mut self, nanos: u32) -> Self {
-        self.boot_nanos = nanos;
-        self
-    }
-
-    /// Sets the present system time, since the Unix epoch. Members that know it take turns, so that
-    /// each one is probed once in every probe interval and a silent host is found sooner.
+    /// Sets the time of this start: the present system time, since the Unix epoch. **Give it to
+    /// every real node**, as `unix_time(UNIX_EPOCH.elapsed()?)`.
     ///
-    /// Without it, and with named timers, this node probes in random order. A wrong time is no
-    /// worse than that. The schedule takes up to 16 bytes for each member.
+    /// - Other members recognize a restart by it, also within one second, so the node takes its
+    ///   name back at once. An [`Options::boot_epoch`] other than 0 replaces it for that.
+    /// - Members that know it take turns, so that each one is probed once in every probe interval
+    ///   and a silent host is found sooner. That takes up to 16 bytes for each member. Without it,
+    ///   and with named timers, this node probes in random order. A wrong time is no worse.
     #[must_use]
     pub fn unix_time(mut self, now: Duration) -> Self {
         self.unix_time = Some(now);
@@ -168,7 +130,11 @@ impl Builder {
     /// # Errors
     /// A value is out of range, two contradict each other, the metadata is too large or has a
     /// reserved key, or the name has an invalid length.
-    pub fn build(self) -> Result<GossipProtocol, ConfigError> {
+    pub fn build(mut self) -> Result<GossipProtocol, ConfigError> {
+        if let Some(now) = self.unix_time.filter(|_| self.options.boot_epoch == 0) {
+            self.options.boot_epoch = u32::try_from(now.as_secs()).unwrap_or(u32::MAX);
+            self.boot_nanos = now.subsec_nanos();
+        }
         self.options.validate()?;
         if let Some(key) = self.metadata.keys().find(|key| Member::is_reserved(key)) {
             return Err(ConfigError::ReservedKey { key: key.clone() });
@@ -213,5 +179,40 @@ impl Builder {
             protocol.engine.use_shared_schedule(origin);
         }
         Ok(protocol)
+    }
+}
+
+/// The settings that only `swim-node` makes.
+#[doc(hidden)]
+impl Builder {
+    /// For a driver that sends each request of a join by stream, and judges the answer itself.
+    #[must_use]
+    pub fn join_by_stream(mut self) -> Self {
+        self.joins_by_stream = true;
+        self
+    }
+
+    /// Sets the value of the metadata key [`Member::EXTENSIONS`], by which other members know the
+    /// extensions of this node. An empty list sets no key. The key does not count towards
+    /// [`Options::metadata_limit`], so the limit must leave room for it in a datagram.
+    #[must_use]
+    pub fn extensions(mut self, list: String) -> Self {
+        self.extensions = list;
+        self
+    }
+
+    /// Sets the mark with which this node starts.
+    #[must_use]
+    pub fn standby_mark(mut self, mark: StandbyMark) -> Self {
+        self.standby_mark = mark;
+        self
+    }
+
+    /// Sets the nanoseconds of this node's boot time, from 0 to 999,999,999, beside the seconds
+    /// of [`Options::boot_epoch`].
+    #[must_use]
+    pub fn boot_nanos(mut self, nanos: u32) -> Self {
+        self.boot_nanos = nanos;
+        self
     }
 }

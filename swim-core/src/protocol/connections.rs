@@ -4,7 +4,6 @@
 //! verdict.
 
 use std::net::SocketAddr;
-use std::time::Instant;
 
 use super::GossipProtocol;
 use super::action::GossipAction;
@@ -37,50 +36,8 @@ impl GossipProtocol {
         })
     }
 
-    /// Like [`handle_connection`](Self::handle_connection), if the peer has given its name.
-    #[doc(hidden)]
-    pub fn handle_connection_of(
-        &mut self,
-        name: &str,
-        connection: Connection,
-    ) -> Vec<GossipAction> {
-        let Some(member) = self.directory.find(self.engine.profiles(), name) else {
-            return Vec::new();
-        };
-        self.drive(|engine, now, out| engine.handle_connection(now, member, connection, out))
-    }
-
-    /// Handles the certificate on a stream that was opened while this node
-    /// [awaited a refusal](Self::awaits_refusal). It `is_valid_for` some names.
-    #[doc(hidden)]
-    pub fn handle_certificate(
-        &mut self,
-        address: SocketAddr,
-        is_valid_for: &dyn Fn(&str) -> bool,
-    ) -> Vec<GossipAction> {
-        let mut replaced = self.members_at(address);
-        replaced.retain(|&it| self.shown(it).is_some_and(|it| !is_valid_for(it.id.as_str())));
-        self.drive(|engine, now, out| {
-            for member in replaced {
-                engine.handle_successor(now, member, out);
-            }
-        })
-    }
-
-    /// Returns true if a refusal at this address would confirm a crash now.
-    pub fn awaits_refusal(&self, now: Instant, address: SocketAddr) -> bool {
-        let now = self.clock.to_time(now);
-        self.members_at(address).into_iter().any(|it| self.engine.awaits_refusal(now, it))
-    }
-
-    /// Returns true if [`Connection::Received`] could have an effect now.
-    #[inline]
-    pub fn has_crash_evidence(&self) -> bool {
-        self.engine.has_crash_evidence()
-    }
-
     /// Returns the live members that may be at an address, or else any member there.
-    fn members_at(&self, address: SocketAddr) -> Vec<MemberIdx> {
+    pub(super) fn members_at(&self, address: SocketAddr) -> Vec<MemberIdx> {
         let profiles = self.engine.profiles();
         let live = self.directory.live_at(profiles, &address);
         if live.is_empty() || address == self.local_record().address {

@@ -82,15 +82,4 @@ impl GossipProtocol {
     pub fn forget_address(&mut self, address: SocketAddr) {
         self.engine.forget_address(address);
     }
-
-    /// Returns how many members [`reap_oldest`](Self::reap_oldest) can reap. O(forced leaves).
-    pub fn reapable_count(&self) -> usize {
-        self.engine.reapable_count()
-    }
-
-    /// Reaps the members that died or left first, at most `most`, before their retention ends. This
-    /// makes room in a table of limited size. Pruned members stay.
-    pub fn reap_oldest(&mut self, most: usize) -> Vec<GossipAction> {
-        self.drive(|engine, _, out| engine.reap_oldest(most, out))
-    }
 }

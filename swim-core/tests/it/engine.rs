@@ -1,9 +1,10 @@
 //! The public interface of the engine without the protocol layer. Members are numbers.
 
-use swim_core::{
-    Accusers, Change, Config, Dest, Engine, MemberIdx, MemberState, Message, Options, Outgoing,
-    Output, Profile as _, Reason, Removal, Rumor, Source, Time, Update, wire_size,
+use swim_core::engine::{
+    Accusers, Change, Config, Dest, Engine, MemberIdx, Message, Outgoing, Output, Profile as _,
+    Removal, Rumor, Source, Update,
 };
+use swim_core::{MemberState, Options, Reason, Time, wire_size};
 
 /// Output that ignores everything.
 struct Ignore;

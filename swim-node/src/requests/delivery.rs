@@ -13,7 +13,7 @@ use crate::extension::{Context, Need};
 
 const ASK_INTERVAL: Duration = Duration::from_millis(75);
 /// Time after which a member without a reply is given up, unless a stream to it is open. It may be
-/// frozen, or run release 0.3.0, which does not know the question.
+/// frozen.
 const SILENCE: Duration = Duration::from_secs(1);
 
 /// The members that may lack a result, each with the time of its last reply or result.

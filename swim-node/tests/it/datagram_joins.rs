@@ -348,7 +348,7 @@ fn forged_join_adds_no_running_core() {
     assert!(victim.views.is_empty() && cluster.nodes[0].members().get("bare").is_none());
 }
 
-/// Cores before 0.7.0 send the same two messages, and know no kinds of pings.
+/// A peer may send the same two messages, and know no kinds of pings.
 #[test]
 fn peer_that_acks_each_ping_can_join() {
     let mut cluster = Cluster::new((0..2).map(config));

@@ -116,11 +116,10 @@ pub struct Probe {
     ///    bits 48-63 in a nack   the receipt for the query with this ID; bit 0 is
     ///                           inverted to confirm an ack, and bit 1 to confirm an answer
     ///    2^63 in a ping         goes with the question whether the receiver reaches a joining node
-    ///    2^63 + 1 in a ping     checks that the receiver accepts streams; only before release 0.6.0
+    ///    2^63 + 1, 2^63 + 3     reserved
     ///    2^63 + 2 in a ping     asks to leave this stream open
-    ///    2^63 + 3 in its ack    the stream stays open for up to 200 s
     ///    2^63 + 4 in a ping     goes with the question whether a member is still at its address
-    ///    2^63 + 5 in an ack     goes before 2^63 + 3: the stream stays open for an hour instead
+    ///    2^63 + 5 in an ack     answers 2^63 + 2: the stream stays open for up to an hour
     ///    2^63 + 6 in an ack     goes with a join request whose sender would follow a referral
     ///    2^63 + 7 in an ack     goes with a join request that follows a referral
     /// 2^63 is 9223372036854775808. Any other number with bit 63 is random, and means:

@@ -3,7 +3,8 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use swim_core::{Connection, MemberIdx, MemberState, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{Connection, MemberState, Time};
 use swim_sim::node::Io;
 use swim_sim::nodes::swim::SwimPacket;
 
@@ -226,7 +227,7 @@ fn packet(flight: &Flight) -> String {
         Content::Packet(_, packet) => packet,
         Content::Connection(end) => return format!("{} to {} {end:?}", flight.from.0, flight.to.0),
     };
-    let rumor = |rumor: &swim_core::Rumor| {
+    let rumor = |rumor: &swim_core::engine::Rumor| {
         format!(" {}:{:?}@{}", rumor.member.0, rumor.state, rumor.incarnation as u32)
     };
     let rumors: String = packet.rumors.iter().map(rumor).collect();

@@ -6,7 +6,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use swim_core::{MemberIdx, MemberState, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{MemberState, Time};
 use swim_sim::node::{Io, Node};
 use swim_sim::nodes::swim::SwimPacket;
 

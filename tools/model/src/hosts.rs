@@ -1,6 +1,7 @@
 //! Hosts of the nodes: they deliver packets, refuse connections, or are silent.
 
-use swim_core::{Connection, Incarnation, MemberIdx, MemberState};
+use swim_core::engine::MemberIdx;
+use swim_core::{Connection, Incarnation, MemberState};
 use swim_sim::node::{Sent, Via};
 use swim_sim::nodes::swim::SwimPacket;
 

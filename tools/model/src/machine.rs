@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use swim_core::{Connection, Incarnation, MemberIdx, MemberState, Reason, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{Connection, Incarnation, MemberState, Reason, Time};
 use swim_sim::node::{Io, Node};
 use swim_sim::nodes::swim::{Item, SwimNode, SwimPacket};
 

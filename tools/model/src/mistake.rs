@@ -1,7 +1,8 @@
 //! Nodes with a mistake. The engine is correct, but its input is changed. If the checker found
 //! nothing in these nodes, it would find nothing in a wrong engine either.
 
-use swim_core::{Accusers, Incarnation, MemberIdx, MemberState, Removal, Rumor, Time};
+use swim_core::engine::{Accusers, MemberIdx, Removal, Rumor};
+use swim_core::{Incarnation, MemberState, Time};
 use swim_sim::node::{Io, Node, Via};
 use swim_sim::nodes::swim::{Item, Mark, SwimNode, SwimPacket};
 

@@ -1,6 +1,6 @@
 //! Properties of every state, and of the end of each run without faults.
 
-use swim_core::MemberIdx;
+use swim_core::engine::MemberIdx;
 
 /// Observations so far. A flag that was set stays set.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]

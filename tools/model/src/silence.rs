@@ -3,7 +3,8 @@
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use swim_core::{MemberIdx, MemberState, Reason, Seq, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{MemberState, Reason, Seq, Time};
 use swim_sim::node::Io;
 use swim_sim::nodes::swim::{Item, SwimPacket};
 

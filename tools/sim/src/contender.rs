@@ -12,7 +12,8 @@
 
 use std::time::Duration;
 
-use swim_core::{Mechanisms, MemberIdx, Options};
+use swim_core::engine::MemberIdx;
+use swim_core::{Mechanisms, Options};
 
 use crate::network::{Latency, Network};
 use crate::node::Node;

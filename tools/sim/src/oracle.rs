@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swim_core::{Change, Incarnation, MemberIdx, MemberState, Time};
+use swim_core::engine::{Change, MemberIdx};
+use swim_core::{Incarnation, MemberState, Time};
 
 use crate::node::{Io, Node};
 use crate::world::{Condition, Moment, Observer};
@@ -141,7 +142,8 @@ impl<N: Node> Observer<N> for Oracle {
 
 #[cfg(test)]
 mod tests {
-    use swim_core::{Cause, Reason};
+    use swim_core::Reason;
+    use swim_core::engine::Cause;
 
     use super::*;
 

@@ -8,10 +8,8 @@
 //! On the wire, member `i` is called `node-{i:06}` and has an IPv4 address with port 7946. Its
 //! metadata is empty, except for the mark of a degraded member. The cluster is called "swim".
 
-use swim_core::{
-    DigestRef, Member, MemberIdx, Message, Notice, NoticeMessage, Outgoing, Recent, Rumor, Said,
-    Stamp,
-};
+use swim_core::engine::{DigestRef, MemberIdx, Message, NoticeMessage, Outgoing, Rumor};
+use swim_core::{Member, Notice, Recent, Said, Stamp};
 
 /// Size of a packet without messages: the major version and the name of the cluster. The minor
 /// version is 0, which is not written.

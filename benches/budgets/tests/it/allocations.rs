@@ -7,9 +7,8 @@ use allocation_counter::measure;
 use swim_benches::address;
 use swim_benches::engine::{alive_update, source};
 use swim_benches::protocol::{alive, joined_protocol, view};
-use swim_core::{
-    Engine, GossipMessage, MemberIdx, MemberUpdate, Message, Options, Time, Timer, Timers,
-};
+use swim_core::engine::{Engine, MemberIdx, Message, Timer};
+use swim_core::{GossipMessage, MemberUpdate, Options, Time, Timers};
 
 use swim_benches::hot::{
     FRESH_PACKETS, HotOperation, Sent, a_coordinate, datagram_fresh, datagram_known, decode,
@@ -119,7 +118,7 @@ fn short_updates_do_not_multiply_long_metadata() {
     let gossip = GossipMessage::Gossip { updates: vec![moved; 100] };
     let peak = measure(|| drop(protocol.handle_message(address(1), gossip))).bytes_max;
     assert!(peak < 1_000_000, "{peak} bytes");
-    assert_eq!(protocol.member_at(&address(9)).unwrap().metadata.len(), 1);
+    assert_eq!(protocol.record_at(&address(9)).unwrap().member().metadata.len(), 1);
 }
 
 #[test]

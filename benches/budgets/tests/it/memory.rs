@@ -10,9 +10,10 @@ use allocation_counter::measure;
 use swim_benches::engine::{Counting, alive_update, drain, empty_engine, source};
 use swim_benches::protocol::alive;
 use swim_benches::{address, name};
+use swim_core::engine::{Engine, Message};
 use swim_core::{
-    Clock, Engine, GossipAction, GossipMessage, GossipProtocol, Member, MemberId, MemberState,
-    MemberUpdate, Message, Options, Time, Timers,
+    Clock, GossipAction, GossipMessage, GossipProtocol, Member, MemberId, MemberState,
+    MemberUpdate, Options, Time, Timers,
 };
 
 use swim_benches::hot::{a_coordinate, joined};

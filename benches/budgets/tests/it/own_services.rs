@@ -28,7 +28,6 @@ fn start() -> (Runtime, Node, Catalog) {
     (runtime, node, catalog)
 }
 
-/// Returns a service that release 0.3.0 would refuse, so that it has two stored forms.
 fn service(number: usize, checks: usize, notes: usize) -> Service {
     let mut check = Check::ttl(Duration::from_secs(3_600));
     check.notes = Some("n".repeat(notes));

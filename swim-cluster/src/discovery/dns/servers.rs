@@ -159,10 +159,7 @@ fn parse_conf(text: &[u8]) -> Result<(ResolverConfig, ResolverOpts), NetError> {
     use hickory_resolver::system_conf::parse_resolv_conf;
     let (mut config, options) = parse_resolv_conf(text)
         .or_else(|_| parse_resolv_conf([text, b"\nnameserver 127.0.0.1"].concat()))?;
-    let needs_tcp = String::from_utf8_lossy(text).lines().any(|line| {
-        let mut words = line.split_whitespace();
-        words.next() == Some("options") && words.any(|option| option == "use-vc")
-    });
+    let needs_tcp = resolv_conf::Config::parse_with_errors(text).0.use_vc;
     for server in config.name_servers.iter_mut().filter(|_| needs_tcp) {
         server.connections = vec![ConnectionConfig::tcp()];
     }

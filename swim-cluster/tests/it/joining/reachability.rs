@@ -62,11 +62,10 @@ fn without_outbound(inner: MemoryTransport) -> Faulty<MemoryTransport> {
     transport
 }
 
-/// Codec of release 0.1.0, with the lines that `CHANGELOG.md` gives for 0.2.0. It skips the later
-/// kinds.
-struct Older(ProtobufCodec);
+/// A codec that skips the messages about reachability, as a bare core does.
+struct Bare(ProtobufCodec);
 
-impl Codec for Older {
+impl Codec for Bare {
     fn start(&self, packet: &mut BytesMut) {
         self.0.start(packet);
     }
@@ -216,24 +215,24 @@ async fn clocks_decades_apart_prevent_a_join() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_member_completes_the_join() {
+async fn bare_member_completes_the_join() {
     let network = Network::new();
-    let older = Older(ProtobufCodec::new("swim").unwrap());
-    let _seed = builder(&network, 1).codec(older).spawn().await.unwrap();
+    let bare = Bare(ProtobufCodec::new("swim").unwrap());
+    let _seed = builder(&network, 1).codec(bare).spawn().await.unwrap();
     let start = Instant::now();
-    // The agent cannot be reached, but the older member does not say so.
+    // The agent cannot be reached, but the bare member does not say so.
     let agent = builder(&network, 2).advertise(addr(66)).spawn().await.unwrap();
     assert_eq!(ready(&agent).await.unreached, None);
     assert!(start.elapsed() < Duration::from_millis(100), "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
-async fn members_with_an_older_codec_become_ready() {
+async fn members_with_an_bare_codec_become_ready() {
     let network = Network::new();
     let mut agents = Vec::new();
     for number in 1..=3 {
-        let older = Older(ProtobufCodec::new("swim").unwrap());
-        agents.push(builder(&network, number).codec(older).spawn().await.unwrap());
+        let bare = Bare(ProtobufCodec::new("swim").unwrap());
+        agents.push(builder(&network, number).codec(bare).spawn().await.unwrap());
     }
     let start = Instant::now();
     for agent in &agents {
@@ -275,14 +274,14 @@ async fn another_member_can_disprove_a_no() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_member_completes_join_after_rejection() {
+async fn bare_member_completes_join_after_rejection() {
     let network = Network::new();
     let _full = builder(&network, 1).max_members(1).spawn().await.unwrap();
     let agent = spawn(&network, 2).await;
     assert_eq!(unreached(&agent).await.reason, UnreachedReason::TableFull);
-    let older = node_builder().name("n3").transport(buffered(network.bind(addr(3)).unwrap()));
-    let older = older.codec(Older(ProtobufCodec::new("swim").unwrap())).options(options(3));
-    let _older = older.spawn().await.unwrap();
+    let bare = node_builder().name("n3").transport(buffered(network.bind(addr(3)).unwrap()));
+    let bare = bare.codec(Bare(ProtobufCodec::new("swim").unwrap())).options(options(3));
+    let _older = bare.spawn().await.unwrap();
     agent.join(vec![addr(3).to_string()]).await.unwrap();
     let start = Instant::now();
     assert_eq!(ready(&agent).await.unreached, None);
@@ -290,12 +289,12 @@ async fn older_member_completes_join_after_rejection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_member_cannot_disprove_a_no() {
+async fn bare_member_cannot_disprove_a_no() {
     let network = Network::new();
     let _seed = spawn(&network, 1).await;
-    let older = Older(ProtobufCodec::new("swim").unwrap());
-    let older = builder(&network, 3).codec(older).spawn().await.unwrap();
-    alive(&older, 2).await;
+    let bare = Bare(ProtobufCodec::new("swim").unwrap());
+    let bare = builder(&network, 3).codec(bare).spawn().await.unwrap();
+    alive(&bare, 2).await;
     let agent = builder(&network, 2).advertise(addr(66)).spawn().await.unwrap();
     unreached(&agent).await;
     for _ in 0..100 {

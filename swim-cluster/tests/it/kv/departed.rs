@@ -168,10 +168,10 @@ async fn member_that_returns_is_compared_again() {
     assert_eq!(count_with_key(&nodes, "n4", "again"), 4);
 }
 
-/// Stands for the keys of an older agent, and passes on the frames that it receives.
-struct OlderAgent(Sender<Vec<u8>>);
+/// Sends checks without the hash of settled copies, and passes on the frames that it receives.
+struct PlainChecker(Sender<Vec<u8>>);
 
-impl Extension for OlderAgent {
+impl Extension for PlainChecker {
     fn id(&self) -> ExtensionId {
         Replicator::default().id()
     }
@@ -182,20 +182,20 @@ impl Extension for OlderAgent {
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_agent_gets_the_sums_of_all_copies() {
+async fn plain_check_gets_the_sums_of_all_copies() {
     const CHECK: u8 = 0;
     const BUCKETS: u8 = 1;
     let network = Network::new();
     let nodes = cluster(&network, 2).await;
     let (sender, frames) = channel();
-    let older = builder(&network, 3).options(options(3)).kv(None).extension(OlderAgent(sender));
-    let older = older.spawn().await.unwrap();
+    let checker = builder(&network, 3).options(options(3)).kv(None).extension(PlainChecker(sender));
+    let checker = checker.spawn().await.unwrap();
     // It reads only the first hash of a check.
     let last_check =
         || frames.try_iter().filter(|frame| frame[0] == CHECK).last().unwrap()[..9].to_vec();
     let answers = async |check: Vec<u8>| {
-        let send = move |_: &mut OlderAgent, cx: &mut Context<'_>| cx.send(&"n1".into(), &check);
-        older.with_extension(send).await.unwrap().unwrap().unwrap();
+        let send = move |_: &mut PlainChecker, cx: &mut Context<'_>| cx.send(&"n1".into(), &check);
+        checker.with_extension(send).await.unwrap().unwrap().unwrap();
         sleep(SECOND / 10).await;
         Vec::from_iter(frames.try_iter().filter(|frame| frame[0] != CHECK))
     };

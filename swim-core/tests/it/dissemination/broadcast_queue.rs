@@ -2,11 +2,11 @@
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg64;
-use swim_core::{
-    Accusers, AdvancedGossipConfig, Change, Config, Dest, Engine, GossipConfig, MemberIdx,
-    MemberState, Message, Options, Outgoing, Output, Removal, Rumor, Source, Time, Timer, Timers,
-    Update,
+use swim_core::engine::{
+    Accusers, Change, Config, Dest, Engine, MemberIdx, Message, Outgoing, Output, Removal, Rumor,
+    Source, Timer, Update,
 };
+use swim_core::{AdvancedGossipConfig, GossipConfig, MemberState, Options, Time, Timers};
 
 const MEMBERS: u32 = 40;
 /// Number of updates that travel with an ack.
@@ -98,7 +98,7 @@ impl Pair {
         self.model.receive(member);
     }
 
-    fn receive(&mut self, message: swim_core::Incoming<'_, ()>) -> Vec<Vec<u32>> {
+    fn receive(&mut self, message: swim_core::engine::Incoming<'_, ()>) -> Vec<Vec<u32>> {
         let (mut sent, one) = (SentUpdates::default(), MemberIdx(1));
         let source = Source { member: Some(one), address: one };
         self.engine.handle_message(Time::ZERO, source, message, &mut sent);

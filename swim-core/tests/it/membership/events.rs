@@ -22,7 +22,7 @@ fn events_after(state: MemberState, update: MemberUpdate) -> Vec<EventKind> {
     lone.gossip(1, vec![MemberUpdate { incarnation: 1, ..claim(5, state) }]);
     lone.clear_log();
     lone.gossip(5, vec![update]);
-    let held = lone.protocol.held(&id(5)).unwrap();
+    let held = lone.protocol.held_record(id(5).as_str()).unwrap();
     let last = &lone.events.last().unwrap().1;
     assert_eq!((last.state, last.address), (Some(held.state), held.address));
     let mut state = Some(state);

@@ -147,7 +147,7 @@ fn address_of_pruned_member_can_be_reused() {
 }
 
 fn lone_at(lone: &Lone, node: usize) -> (bool, Option<MemberId>) {
-    let held = lone.protocol.member_at(&addr(node)).map(|member| member.id.clone());
+    let held = lone.protocol.record_at(&addr(node)).map(|member| member.id.clone());
     (lone.protocol.remembers(&addr(node)), held)
 }
 

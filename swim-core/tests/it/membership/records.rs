@@ -82,7 +82,7 @@ fn shared_address_always_yields_the_same_member() {
             assert_eq!(lone.state(node), Some(MemberState::Alive));
         }
         for first in 0..2 {
-            assert_eq!(lone.protocol.member_at(&addr(first)).unwrap().id, id(first));
+            assert_eq!(lone.protocol.record_at(&addr(first)).unwrap().id, id(first));
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Restarts: a member that starts again has a higher incarnation, even within one second.
 
+use std::time::Duration;
+
 use crate::support::lone::{Lone, alive, claim};
 use crate::support::unchecked;
 use crate::support::{Cluster, addr, id};
@@ -9,8 +11,7 @@ use swim_core::{
 
 /// Returns the record with which member 5 joins if it starts this many nanoseconds into second 9.
 fn started_at(nanos: u32) -> MemberUpdate {
-    let options = Options { boot_epoch: 9, ..Options::default() };
-    let builder = GossipProtocol::builder(id(5), addr(5)).options(options).boot_nanos(nanos);
+    let builder = GossipProtocol::builder(id(5), addr(5)).unix_time(Duration::new(9, nanos));
     let incarnation = builder.build().unwrap().local_member().incarnation;
     MemberUpdate { incarnation, ..alive(5) }
 }
@@ -62,6 +63,13 @@ fn refutation_is_no_restart() {
     update.incarnation += 1_000;
     lone.gossip(5, vec![update]);
     assert!(lone.events.is_empty(), "{:?}", lone.events);
+}
+
+#[test]
+fn given_boot_epoch_replaces_the_time_of_the_start() {
+    let builder = GossipProtocol::builder(id(5), addr(5)).unix_time(Duration::new(77, 5));
+    let protocol = builder.options(Options { boot_epoch: 9, ..Options::default() }).build();
+    assert_eq!(protocol.unwrap().local_member().incarnation, started_at(0).incarnation);
 }
 
 #[test]

@@ -47,7 +47,7 @@ pub(crate) fn unchecked() -> Options {
 }
 
 /// Returns options with which a node gossips every new member, for tests that fill the queue with
-/// them. Like 0.5.0, such a node still compares views periodically.
+/// them. Such a node still compares views periodically.
 pub(crate) fn gossiping_all() -> Options {
     with(Mechanisms { checks: false, ..Mechanisms::all() })
 }

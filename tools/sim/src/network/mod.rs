@@ -7,7 +7,8 @@ mod streams;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use swim_core::{MemberIdx, Time};
+use swim_core::Time;
+use swim_core::engine::MemberIdx;
 
 pub use loss::Bursts;
 pub use rules::{Effect, Protocols, Rule, Rules};

@@ -2,7 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use swim_core::{Incarnation, MemberIdx};
+use swim_core::Incarnation;
+use swim_core::engine::MemberIdx;
 
 /// Address of the first member. Each member has a host of its own.
 const FIRST_HOST: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use swim_core::coordination::leader;
-use swim_core::{MemberIdx, MemberState, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{MemberState, Time};
 
 use super::trial::{Trial, mean, run_all, sample};
 use super::{Defaults, Flag, Scenario, Settings};

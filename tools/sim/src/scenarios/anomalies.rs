@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use swim_core::{MemberIdx, Time};
+use swim_core::Time;
+use swim_core::engine::MemberIdx;
 
 use crate::contender::Experiment;
 use crate::network::{Latency, Network};

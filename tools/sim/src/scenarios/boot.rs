@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use swim_core::{Accusers, MemberIdx, MemberState, Message, Removal, Rumor, Time};
+use swim_core::engine::{Accusers, MemberIdx, Message, Removal, Rumor};
+use swim_core::{MemberState, Time};
 
 use super::trial::{Trial, mean, or_never, run_all};
 use super::views::Pairs;

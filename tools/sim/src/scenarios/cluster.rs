@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use swim_core::{MemberIdx, MemberState};
+use swim_core::MemberState;
+use swim_core::engine::MemberIdx;
 
 use super::trial::{Trial, mean, or_never, run_all, sample};
 use super::views::{Growth, Kind, UpdateReach};
@@ -270,7 +271,8 @@ fn price(settings: &Settings, trials: &[Trial<Cluster>], outcomes: &Outcomes) ->
 
 #[cfg(test)]
 mod tests {
-    use swim_core::{Cause, Change, Reason};
+    use swim_core::Reason;
+    use swim_core::engine::{Cause, Change};
 
     use super::{most, *};
     use crate::nodes::foca::{FocaNode, lan_config};

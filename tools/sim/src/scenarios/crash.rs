@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use swim_core::MemberIdx;
+use swim_core::engine::MemberIdx;
 
 use super::trial::{Trial, mean, pooled, run_all, total};
 use super::{Defaults, Flag, Scenario, Settings};

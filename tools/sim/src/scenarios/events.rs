@@ -3,7 +3,8 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use swim_core::{MemberIdx, MemberState, Stamp, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{MemberState, Stamp, Time};
 
 use super::trial::{Trial, mean, or_never, pooled, run_all, total};
 use super::{Defaults, Flag, Scenario, Settings};

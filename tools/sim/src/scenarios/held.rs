@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use swim_core::MemberIdx;
+use swim_core::engine::MemberIdx;
 
 use super::trial::{Trial, mean, run_all};
 use super::{Defaults, Flag, Scenario, Settings};

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use swim_core::MemberIdx;
+use swim_core::engine::MemberIdx;
 
 use super::trial::{Trial, mean, or_never, pooled, run_all};
 use super::views::{Kind, UpdateReach};

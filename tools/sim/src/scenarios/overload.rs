@@ -6,7 +6,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use swim_core::MemberIdx;
+use swim_core::engine::MemberIdx;
 
 use super::trial::{Trial, or_never, run_all, sample};
 use super::views::agree;

@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use swim_core::{MemberIdx, MemberState};
+use swim_core::MemberState;
+use swim_core::engine::MemberIdx;
 
 use super::trial::{Trial, mean, or_never, run_all};
 use super::{Defaults, Flag, Scenario, Settings};

@@ -123,7 +123,7 @@ pub(super) fn or_never(figure: Option<f64>) -> f64 {
 mod tests {
     use std::time::Duration;
 
-    use swim_core::MemberIdx;
+    use swim_core::engine::MemberIdx;
 
     use super::super::{Request, named};
     use super::*;

@@ -1,6 +1,7 @@
 //! Observers for experiments: how updates reach the members, and how views grow and agree.
 
-use swim_core::{Change, MemberIdx, MemberState, Time};
+use swim_core::engine::{Change, MemberIdx};
+use swim_core::{MemberState, Time};
 
 use crate::node::{Io, Node};
 use crate::world::{Moment, Observer, World};

@@ -5,7 +5,8 @@
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
-use swim_core::{MemberIdx, Time};
+use swim_core::Time;
+use swim_core::engine::MemberIdx;
 
 use super::schedule::{
     Action, Arrival, Cluster, Comeback, Direction, Ending, Hosts, Schedule, Step, Work, duration,

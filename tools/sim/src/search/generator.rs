@@ -7,7 +7,8 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use swim_core::{MemberIdx, Time};
+use swim_core::Time;
+use swim_core::engine::MemberIdx;
 
 use super::absence;
 use super::schedule::{

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use swim_core::{Incarnation, MemberIdx, MemberState, Reason, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{Incarnation, MemberState, Reason, Time};
 use swim_node::RequestError;
 
 use super::schedule::{Comeback, Ending};

@@ -12,7 +12,8 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
-use swim_core::{MemberIdx, Time};
+use swim_core::Time;
+use swim_core::engine::MemberIdx;
 
 use super::schedule::{
     Action, Arrival, BOOT, Cluster, Comeback, Direction, Ending, Hosts, MAX_MEMBERS, Proxy,

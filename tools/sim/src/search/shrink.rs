@@ -6,7 +6,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use swim_core::{MemberIdx, Time};
+use swim_core::Time;
+use swim_core::engine::MemberIdx;
 
 use super::judge::violation::Kind;
 use super::outcome::Outcome;

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use swim_core::{MemberIdx, MemberState, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{MemberState, Time};
 use swim_kv::{Limits, Replicator};
 use swim_node::stored::{Change, Stored};
 use swim_node::swim_wire::seal::{Algorithm, Key, Keyring, Mode, Seal};

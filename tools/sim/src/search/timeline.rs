@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use swim_core::{MemberIdx, MemberState, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{MemberState, Time};
 
 use super::history::{History, Marks};
 use super::judge::violation::Violation;

@@ -1,6 +1,7 @@
 //! Actions on nodes: start, join, leave, crash, and all faults.
 
-use swim_core::{MemberIdx, MemberState, Stamp, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{MemberState, Stamp, Time};
 
 use super::slot::{Clock, Cpu, NEVER, Slot};
 use super::{Condition, Observer, World};

@@ -1,6 +1,7 @@
 //! Observers see every call of every node and its results.
 
-use swim_core::{MemberIdx, Time};
+use swim_core::Time;
+use swim_core::engine::MemberIdx;
 
 use super::truth::Truth;
 use crate::node::{Io, Node};

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use swim_core::MemberIdx;
+use swim_core::engine::MemberIdx;
 
 use super::{Condition, Event, Observer, World};
 use crate::node::{Io, Node, Via};

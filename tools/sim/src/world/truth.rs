@@ -1,6 +1,7 @@
 //! True condition of all nodes, for comparison with their views.
 
-use swim_core::{MemberIdx, Time};
+use swim_core::Time;
+use swim_core::engine::MemberIdx;
 
 /// Condition of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

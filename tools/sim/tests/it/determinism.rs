@@ -3,7 +3,8 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
 
-use swim_core::{MemberIdx, Options};
+use swim_core::Options;
+use swim_core::engine::MemberIdx;
 use swim_sim::node::{Io, Node};
 use swim_sim::nodes::swim::{Setup, SwimNode};
 use swim_sim::nodes::whole::{WholeNode, WirePacket};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use swim_core::MemberIdx;
+use swim_core::engine::MemberIdx;
 use swim_sim::contender::{Contender, Experiment};
 use swim_sim::network::{Latency, Network};
 use swim_sim::node::Node as _;

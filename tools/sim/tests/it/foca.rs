@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use swim_core::{Change, MemberIdx, MemberState, Time};
+use swim_core::engine::{Change, MemberIdx};
+use swim_core::{MemberState, Time};
 use swim_sim::network::{Latency, Network};
 use swim_sim::node::{Io, Node};
 use swim_sim::nodes::foca::{FocaNode, lan_config};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use swim_core::{MemberIdx, MemberState, Options, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{MemberState, Options, Time};
 use swim_sim::contender::Contender;
 use swim_sim::network::{Latency, Network};
 use swim_sim::node::{Io, Node, Via};

@@ -12,9 +12,11 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;
+use swim_core::engine::{
+    Accusers, DigestRef, MemberIdx, Message, NoticeMessage, Outgoing, Removal, Rumor,
+};
 use swim_core::{
-    Accusation, Accusers, Digest, DigestRef, GossipMessage, Member, MemberId, MemberIdx,
-    MemberState, MemberUpdate, Message, Notice, NoticeMessage, Outgoing, Recent, Removal, Rumor,
+    Accusation, Digest, GossipMessage, Member, MemberId, MemberState, MemberUpdate, Notice, Recent,
     Said, Stamp, UserEvent, UserNotice,
 };
 use swim_sim::size;

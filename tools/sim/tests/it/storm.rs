@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use swim_core::{MemberIdx, Time};
+use swim_core::Time;
+use swim_core::engine::MemberIdx;
 use swim_sim::network::{Bursts, Latency, Network};
 use swim_sim::node::Node;
 use swim_sim::world::{Condition, Observer, World};

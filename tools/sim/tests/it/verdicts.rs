@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use swim_core::{MemberIdx, Options};
+use swim_core::Options;
+use swim_core::engine::MemberIdx;
 use swim_sim::contender::Contender;
 use swim_sim::network::Network;
 use swim_sim::nodes::whole::WholeNode;

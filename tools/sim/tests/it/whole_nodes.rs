@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use swim_core::{MemberIdx, MemberState, Options};
+use swim_core::engine::MemberIdx;
+use swim_core::{MemberState, Options};
 use swim_sim::network::Network;
 use swim_sim::node::Node as _;
 use swim_sim::nodes::whole::WholeNode;

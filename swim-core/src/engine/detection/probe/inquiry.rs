@@ -1,8 +1,7 @@
 //! Inquiries: the last probe of a suspect in a cluster that is too large for whole probes by all.
 //!
 //! The node sends only its share of the pings, and asks [monitors] as relays. They have just pinged
-//! the suspect, so they answer at once and send it nothing. An older agent treats the request like
-//! any other, and pings.
+//! the suspect, so they answer at once and send it nothing.
 //!
 //! [monitors]: crate::engine::detection::suspicion::monitors
 

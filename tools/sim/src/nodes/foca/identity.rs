@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 use foca::Identity;
 use serde::{Deserialize, Serialize};
-use swim_core::MemberIdx;
+use swim_core::engine::MemberIdx;
 
 use crate::nodes::identity::name;
 

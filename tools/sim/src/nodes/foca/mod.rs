@@ -15,7 +15,8 @@ use std::time::Duration;
 use foca::{Config, Foca, Member, NoCustomBroadcast, Notification, PostcardCodec, Runtime, State};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
-use swim_core::{MemberIdx, MemberState, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{MemberState, Time};
 
 use crate::node::{Io, Node, Sent, Via};
 use crate::rng::SimRng;

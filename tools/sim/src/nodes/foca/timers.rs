@@ -73,7 +73,7 @@ impl Ord for Due {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use swim_core::MemberIdx;
+    use swim_core::engine::MemberIdx;
 
     #[test]
     fn indirect_probe_fires_before_the_next_probe() {

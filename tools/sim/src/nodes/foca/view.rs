@@ -1,7 +1,8 @@
 //! View of a foca node, built from its notifications.
 
 use foca::Notification;
-use swim_core::{Cause, Change, MemberIdx, MemberState, Reason};
+use swim_core::engine::{Cause, Change, MemberIdx};
+use swim_core::{MemberState, Reason};
 
 use super::identity::FocaId;
 

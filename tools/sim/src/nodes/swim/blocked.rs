@@ -9,7 +9,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use swim_core::{MemberIdx, Time, Timer};
+use swim_core::Time;
+use swim_core::engine::{MemberIdx, Timer};
 
 /// Deadlines that matter while a node is blocked.
 #[derive(Debug, Default, Clone)]

@@ -9,10 +9,10 @@ mod sink;
 
 use std::time::Duration;
 
-use swim_core::{
-    Accusers, Config, Connection, DigestRef, Engine, Incarnation, MemberIdx, MemberState, Message,
-    Removal, Rumor, Source, Stamp, Time, Timer, Timers, Update,
+use swim_core::engine::{
+    Accusers, Config, DigestRef, Engine, MemberIdx, Message, Removal, Rumor, Source, Timer, Update,
 };
+use swim_core::{Connection, Incarnation, MemberState, Stamp, Time, Timers};
 
 pub use packet::{Item, Mark, NoticeItem, SwimPacket};
 pub use setup::Setup;

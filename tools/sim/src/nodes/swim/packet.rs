@@ -3,10 +3,8 @@
 
 use std::ops::Range;
 
-use swim_core::{
-    DigestRef, MemberIdx, Message, Notice, NoticeMessage, Outgoing, Profile, Recent, Rumor, Stamp,
-    wire_size,
-};
+use swim_core::engine::{DigestRef, MemberIdx, Message, NoticeMessage, Outgoing, Profile, Rumor};
+use swim_core::{Notice, Recent, Stamp, wire_size};
 
 /// Profile of a simulated member: only whether it reports that its network paths are bad.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use swim_core::{MemberIdx, MemberState, Message, Source, Time, Update};
+use swim_core::engine::{MemberIdx, Message, Source, Update};
+use swim_core::{MemberState, Time};
 
 use super::{Mark, SwimNode, SwimPacket};
 use crate::node::{Io, Via};

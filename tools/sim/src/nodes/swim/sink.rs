@@ -3,9 +3,8 @@
 
 use std::time::Duration;
 
-use swim_core::{
-    Change, Dest, MemberIdx, Message, Notice, NoticeMessage, Outgoing, Output, Time, Timer,
-};
+use swim_core::engine::{Change, Dest, MemberIdx, Message, NoticeMessage, Outgoing, Output, Timer};
+use swim_core::{Notice, Time};
 
 use super::blocked::Blocked;
 use super::packet::{Mark, SwimPacket};

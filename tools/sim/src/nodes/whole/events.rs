@@ -1,6 +1,7 @@
 //! Translates the events of a whole node for the observers of a world.
 
-use swim_core::{Cause, Change, MemberIdx, Stamp};
+use swim_core::Stamp;
+use swim_core::engine::{Cause, Change, MemberIdx};
 use swim_node::Event;
 
 use super::packet::WirePacket;

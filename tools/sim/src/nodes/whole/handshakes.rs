@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use swim_core::MemberIdx;
+use swim_core::engine::MemberIdx;
 use swim_node::TransportInfo;
 
 use crate::nodes::identity::{member_at, name};

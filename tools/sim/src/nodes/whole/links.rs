@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use swim_core::MemberIdx;
+use swim_core::engine::MemberIdx;
 use swim_node::{BytesMut, LinkAction, LinkId, NodeCore, StreamFailure};
 
 use super::packet::{Carrier, LinkTag, WirePacket, send, write};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use swim_core::MemberIdx;
+use swim_core::engine::MemberIdx;
 use swim_node::{BytesMut, LinkId, StreamId};
 
 use crate::node::{Io, Sent, Via};

@@ -4,7 +4,8 @@
 use std::collections::HashMap;
 use std::time::Instant;
 
-use swim_core::{GossipMessage, Member, MemberIdx, MemberState, Reachability};
+use swim_core::engine::MemberIdx;
+use swim_core::{GossipMessage, Member, MemberState, Reachability};
 use swim_node::swim_wire::{Codec as _, ProtobufCodec};
 use swim_node::{BytesMut, NodeCore};
 

@@ -3,7 +3,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use swim_core::{MemberIdx, MemberState, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{MemberState, Time};
 
 use super::assumptions::{FORMED, disturbances};
 use super::violation::{Kind, Violation};

@@ -1,7 +1,8 @@
 //! The judge on histories with planted mistakes.
 
 use swim_core::MemberState::{Alive, Dead, Left, Suspect};
-use swim_core::{MemberIdx, MemberState, Reason, Time};
+use swim_core::engine::MemberIdx;
+use swim_core::{MemberState, Reason, Time};
 use swim_node::RequestError;
 
 use super::paths::Paths;
