@@ -1,11 +1,7 @@
 //! The form of an instance as a key of its member.
 //!
-//! Release 0.3.0 skips unknown fields, and skips a record that lacks a port or whose `address` is
-//! no IP address. So a host name stands in `address`: in a new field, that release would send
-//! clients to the member's own address.
-//!
-//! Releases before 0.5.0 also skip a record with more than 64 tags, or with one above 512 bytes. So
-//! all tags stay in one field: a client must not get an instance with only some of them.
+//! Readers skip unknown fields. So a host name stands in `address`, and all tags in one field: a
+//! reader that missed a part would send clients to a wrong address.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

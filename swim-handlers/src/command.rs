@@ -82,8 +82,7 @@ pub(super) async fn run(
     match query.respond(output).await {
         Ok(()) => {}
         Err(RespondError::Refused(error)) => {
-            let query_name = query.event().name.escape_debug();
-            warn!(query = %query_name, "event handler {name}: {error}");
+            warn!(query = &*query.event().name, "event handler {name}: {error}");
             trigger.decline(Decline::Failed);
         }
         Err(error) => debug!("event handler {name}: its answer was not sent: {error}"),

@@ -119,7 +119,7 @@ fn extract_variants(schema: &mut Value, extracted: &mut Map<String, Value>) {
     }
 }
 
-/// The defaults of responses exist only for the commands, which also read older agents.
+/// The defaults of responses exist only for the commands, which read them.
 fn remove_default(schema: &mut Schema) {
     schema.remove("default");
 }

@@ -66,7 +66,6 @@ pub struct EventBody {
     pub address: String,
     /// Previous address of a member that has moved. In a name conflict, the address of the other
     /// member.
-    #[serde(default)]
     pub old_address: Option<String>,
     /// `null` for a new member.
     pub old_state: Option<String>,
@@ -80,7 +79,6 @@ pub struct EventBody {
     /// How the agent learned of the change, such as `probe_failed` or `rumor`.
     pub reason: String,
     /// Changed metadata of an updated member. Removed keys are `null`.
-    #[serde(default)]
     pub changed: BTreeMap<String, Option<String>>,
     #[schemars(extend("format" = "date-time"))]
     pub time: String,

@@ -40,7 +40,6 @@ pub struct JoinBody {
     /// Number of addresses that answered.
     pub joined: usize,
     /// Addresses that did not answer.
-    #[serde(default)]
     pub unanswered: Vec<UnansweredBody>,
     /// Why a restarted agent will not know the new members, if their addresses cannot be stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -19,9 +19,7 @@ pub struct LeaveBody {
     /// Always true.
     pub left: bool,
     /// Name of the agent.
-    #[serde(default)]
     pub name: String,
-    #[serde(default)]
     pub cluster: String,
 }
 

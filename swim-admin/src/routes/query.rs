@@ -118,10 +118,8 @@ pub enum QueryLine {
         acks: usize,
         answers: usize,
         /// Members that declined, each with the reason.
-        #[serde(default)]
         declined: BTreeMap<String, String>,
         /// Members that died or left, each with its state.
-        #[serde(default)]
         gone: BTreeMap<String, String>,
         /// Members whose ack has come through a relay.
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]

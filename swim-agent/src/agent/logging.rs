@@ -130,7 +130,12 @@ fn write_field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -
     match field.name() {
         "message" => writer.write_str(&printable(&text)),
         SETTING => writer.write_str(flags::hint(Some(text.trim_matches('"'))).trim_start()),
-        name => write!(writer, "{name}={}", printable(&text)),
+        name => {
+            // A text of one plain word needs no quotes.
+            let word = text.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
+            let word = word.filter(|it| !it.is_empty() && !it.contains([' ', '\\']));
+            write!(writer, "{name}={}", printable(word.unwrap_or(&text)))
+        }
     }
 }
 
@@ -167,45 +172,14 @@ where
     }
 }
 
-/// Fields with names that other members have chosen. They are escaped for logs in plain text.
-const ESCAPED_FIELDS: [&str; 4] = ["name", "member", "by", "query"];
-
 /// Parses fields that are formatted as a JSON object.
 fn parse_fields(text: &str) -> Map<String, Value> {
     let mut fields: Map<String, Value> = serde_json::from_str(text).unwrap_or_default();
-    for key in ESCAPED_FIELDS {
-        if let Some(Value::String(name)) = fields.get_mut(key) {
-            *name = unescaped(name);
-        }
-    }
     let setting = fields.remove(SETTING);
     if let Some(Value::String(message)) = fields.get_mut("message") {
         message.push_str(&flags::hint(setting.as_ref().and_then(Value::as_str)));
     }
     fields
-}
-
-/// Reverses `str::escape_debug`, because JSON has escapes of its own.
-fn unescaped(text: &str) -> String {
-    let mut plain = String::with_capacity(text.len());
-    let mut chars = text.chars();
-    while let Some(char) = chars.next() {
-        let escaped = if char == '\\' { chars.next() } else { None };
-        plain.extend(match escaped {
-            None => Some(char),
-            Some('0') => Some('\0'),
-            Some('t') => Some('\t'),
-            Some('r') => Some('\r'),
-            Some('n') => Some('\n'),
-            Some('u') => {
-                let digits: String =
-                    chars.by_ref().skip(1).take_while(|&char| char != '}').collect();
-                u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32)
-            }
-            Some(other) => Some(other),
-        });
-    }
-    plain
 }
 
 /// Writes lines, and logs how many were dropped.
@@ -318,18 +292,4 @@ pub(crate) fn report_missing_threads(shortages: ShortageLog) {
         }
         _ => print_panic(panic),
     }));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::unescaped;
-
-    #[test]
-    fn escaped_names_are_restored() {
-        for name in
-            ["db-1", "two \"words\" it's", "a\\b\\u{7}\0\t\r\n", "\u{7}\u{202e}n\u{f6}d\u{1f980}"]
-        {
-            assert_eq!(unescaped(&name.escape_debug().to_string()), name);
-        }
-    }
 }

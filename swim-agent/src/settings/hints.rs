@@ -72,7 +72,15 @@ fn spelled_as_key(text: &str) -> String {
 
 fn most_similar<'a>(key: &str, expected: &[&'a str]) -> Option<&'a str> {
     let key = spelled_as_key(key);
-    let rated = expected.iter().map(|it| (strsim::normalized_damerau_levenshtein(&key, it), *it));
+    let rated = expected.iter().map(|it| (similarity(&key, it), *it));
     let (similarity, best) = rated.max_by(|one, other| one.0.total_cmp(&other.0))?;
     (similarity >= MIN_SIMILARITY).then_some(best)
+}
+
+/// An equal last word does not count, because many unrelated keys end in `_interval` or `_file`.
+fn similarity(one: &str, other: &str) -> f64 {
+    match one.rsplit_once('_').zip(other.rsplit_once('_')) {
+        Some(((one, last), (other, same))) if last == same => similarity(one, other),
+        _ => strsim::normalized_damerau_levenshtein(one, other),
+    }
 }

@@ -77,7 +77,7 @@ pub(crate) fn texts<'a>(
         {
             let setting = table.iter().find(|about| about.has_key(&entry.key.replace('-', "_")));
             let is_rejected = match (entry.value().as_str(), setting) {
-                // Keys with dashes were released as valid metadata.
+                // A key with dashes is more likely metadata than a misplaced setting.
                 (Some(text), Some(about)) => is_error(about, text) && !entry.key.contains('-'),
                 (Some(_), None) => false,
                 (None, _) => true,

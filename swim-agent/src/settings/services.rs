@@ -58,8 +58,8 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Service> {
     services
 }
 
-/// Returns whether a pair of metadata is really the file of a setting. All names of settings were
-/// released as valid keys here, and `transport = "grpc"` or `tls_ca = "internal"` are likely.
+/// Returns whether a pair of metadata is really the file of a setting. The names of settings are
+/// valid keys here, because `transport = "grpc"` or `tls_ca = "internal"` are likely.
 fn names_file(about: &About, value: &str) -> bool {
     let is_path = value.contains(['/', '\\', '.']) || Path::new(value).exists();
     about.form.syntax == Syntax::File && (about.key.ends_with("_file") || is_path)

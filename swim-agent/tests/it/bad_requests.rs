@@ -231,19 +231,18 @@ fn bodies_of_windows_tools_are_read_or_explained() {
     let json = r#"{"set":{"role":"db"}}"#;
     let little: Vec<u8> = json.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let big: Vec<u8> = json.encode_utf16().flat_map(u16::to_be_bytes).collect();
-    let utf16 = "the body is UTF-16: send it as UTF-8";
-    let latin1 = "the body is not UTF-8 at byte 16: send it as UTF-8";
-    for (body, why) in [
-        ([&b"\xff\xfe"[..], &little].concat(), utf16),
-        ([&b"\xfe\xff"[..], &big].concat(), utf16),
-        (little, utf16),
-        (big, utf16),
-        (b"{\"set\":{\"role\":\"\xfc\"}}".to_vec(), latin1),
-        (b"\x1f\x8b\x08\0".to_vec(), "the body is compressed: send it as it is"),
+    let not_utf8 = "the body is not UTF-8: send it as uncompressed UTF-8";
+    for body in [
+        [&b"\xff\xfe"[..], &little].concat(),
+        [&b"\xfe\xff"[..], &big].concat(),
+        b"{\"set\":{\"role\":\"\xfc\"}}".to_vec(),
+        b"\x1f\x8b\x08\0".to_vec(),
     ] {
         let (status, answer) = raw(&agent, &head, &body);
-        assert_eq!((status, error(&answer).as_str()), (400, why));
+        assert_eq!((status, error(&answer).as_str()), (400, not_utf8));
     }
+    // Without its byte order mark, this is valid UTF-8, but no JSON.
+    assert_eq!(raw(&agent, &head, &little).0, 400);
     assert_eq!(role(), "web");
     let (status, answer) = raw(&agent, &head, format!("\u{feff}{json}").as_bytes());
     assert_eq!((status, role()), (200, "db".to_owned()), "{answer}");

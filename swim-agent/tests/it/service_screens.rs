@@ -102,7 +102,7 @@ fn instances_of_any_kind_are_selected_by_tags() {
     assert_eq!(rows(&a, &["--tag=eu"]), all[..2]);
     assert_eq!(rows(&a, &["list", "--tag=eu", "--tag=a&b"]), all[1..2]);
     assert_eq!(a.json(&["services", "--tag=eu"])["instances"], json!([]));
-    // Released clients read `IP:PORT` from each of these.
+    // Clients read `IP:PORT` from each of these.
     assert_eq!(a.get("/v1/services")["instances"].as_array().unwrap().len(), 1);
 }
 

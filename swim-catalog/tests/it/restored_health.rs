@@ -140,7 +140,7 @@ async fn only_an_edited_target_loses_its_status() {
     }
 }
 
-/// Releases 0.5.0 and 0.6.0 write these keys, and look them up after a rollback.
+/// Stored files have these keys.
 #[tokio::test]
 async fn keys_of_earlier_releases_are_read_and_written() {
     for (hash, check) in [

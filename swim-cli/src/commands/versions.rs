@@ -1,7 +1,6 @@
 //! `swim versions`: asks each live member for its release.
 //!
-//! The question is the payload of the ping query, for which no release runs a handler. Members
-//! before 0.8.0 only acknowledge it.
+//! The question is the payload of the ping query, for which no handler runs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -42,7 +41,7 @@ struct Output {
 #[derive(Default, Serialize)]
 struct MemberVersion {
     name: String,
-    /// `None` for a member that cannot say, or that has not answered.
+    /// `None` if no answer has arrived.
     version: Option<String>,
     answered: bool,
     /// Whether the member is dead or missing, and so was not asked.
@@ -53,7 +52,7 @@ impl MemberVersion {
     fn text(&self) -> String {
         match &self.version {
             Some(version) => output::shortened(version),
-            None if self.answered => "before 0.8.0: it cannot say which".to_owned(),
+            None if self.answered => "unknown: only its ack has arrived".to_owned(),
             None if self.is_down => "unknown: dead or missing".to_owned(),
             None => "unknown: no answer".to_owned(),
         }
@@ -103,7 +102,6 @@ fn down(client: &Client) -> Result<(Vec<String>, usize), Failure> {
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let mut members = Versions::new();
     ask(args, &mut members)?;
-    // A lost answer would make a member look old.
     if members.values().any(|member| member.version.is_none()) {
         ask(args, &mut members)?;
     }

@@ -9,7 +9,7 @@ use crate::top::state::TopState;
 
 /// Returns the state of an agent with this uptime and this number of sent datagrams.
 pub(crate) fn info(uptime_ms: u64, sent: u64) -> InfoBody {
-    let info = json!({
+    let mut info = json!({
         "name": "n1", "address": "127.0.0.1:1", "bind_address": "127.0.0.1:1",
         "http_address": "127.0.0.1:7373", "cluster": "swim", "version": "1", "state": "alive",
         "incarnation": "7", "uptime_ms": uptime_ms, "ready": true, "unready": null,
@@ -22,6 +22,17 @@ pub(crate) fn info(uptime_ms: u64, sent: u64) -> InfoBody {
             "datagram_bytes_sent": sent * 100, "datagram_bytes_received": 0, "probes": 0,
             "probes_failed": 0},
     });
+    // One literal would exceed the recursion limit of the macro.
+    let none = json!({"count": 0, "names": []});
+    let rest = json!({
+        "address_reason": "given", "sealing": "off", "started": "T", "outside": false,
+        "tolerate_pause_ms": 5000, "watch": {"watched": true, "why": "watched"}, "members_held": 4,
+        "max_members": 100, "allow": [], "events_waiting": 0, "queries_open": 0, "streams_open": 0,
+        "unanswered_seeds": [], "silent_seeds": [], "members_missing": none,
+        "members_awaited": none, "members_stale": none, "data_dir_problems": [],
+        "unbound_addresses": [], "kv_lag_ms": 0, "accusations": [],
+    });
+    info.as_object_mut().unwrap().extend(rest.as_object().unwrap().clone());
     serde_json::from_value(info).unwrap()
 }
 
@@ -31,7 +42,7 @@ pub(crate) fn members(of: &[(&str, &str)]) -> MembersBody {
     let member = |(at, (name, state)): (usize, &(&str, &str))| {
         json!({
             "name": name, "address": "127.0.0.1:1", "state": state, "incarnation": "7",
-            "metadata": {"role": "db"}, "last_update": "T", "age_ms": 61_000,
+            "metadata": {"role": "db"}, "last_update": "T", "age_ms": 61_000, "standby": false,
             "last_seen_ms": 1000 * at, "round_trip_ms": at as f64 / 4.0,
             "paths": {"datagram": null, "stream": {"state": "failing", "age_ms": 1, "why": "refused"}},
         })

@@ -33,7 +33,7 @@ def parse() -> argparse.Namespace:
     )
     add = parser.add_argument
     add("--program", type=Path, default=Path("target/release/swim"), help="default: %(default)s")
-    add("--old", type=Path, help="0.7.0 or later, to upgrade from (default: --program)")
+    add("--old", type=Path, help="the last release, to upgrade from (default: --program)")
     add("--seed", type=int, nargs="+", help="seeds to run (default: a random one)")
     add("--minutes", type=float, default=0, help="begin further seeds for so long")
     add("--jobs", type=int, default=1, help="seeds that run side by side, 1 to 16 (default: 1)")

@@ -1,6 +1,6 @@
 //! Health checks: their settings, their schedule, and the thresholds against flapping.
 //!
-//! [`Check`] is the released form for JSON and TOML. `parse.rs` turns it into a [`Plan`], and the
+//! [`Check`] is the public form for JSON and TOML. `parse.rs` turns it into a [`Plan`], and the
 //! code that runs checks reads only that.
 
 mod authorities;
