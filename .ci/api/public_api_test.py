@@ -7,7 +7,7 @@ import unittest
 from pathlib import Path
 
 from lib.cargo import Json, write_manifest
-from public_api_lib import hidden, rustdoc, semver_checks, signatures
+from public_api_lib import exemptions, rustdoc, semver_checks, signatures
 
 RELEASED = """
 pub enum Closed { A }
@@ -37,7 +37,6 @@ pub use {internal::Shown, private::free_type};
 #[doc(hidden)] pub use private::free_export;
 impl Shown {
     pub fn kept_plain() {}
-    #[doc(hidden)] pub fn kept_named() {}
     #[doc(hidden)] pub fn free_method() {}
 }
 #[doc(hidden)] impl Shown { pub fn free_block() {} }
@@ -115,14 +114,40 @@ class PublicApi(unittest.TestCase):
         changes = signatures.changes(api(RELEASED), api(UPPER, lower))
         self.assertEqual(changes, [f"upper::{item}" for item in items])
 
-    def test_hidden_items_may_change_unless_named(self) -> None:
-        released = hidden.without_items(api(WITH_HIDDEN), ["upper::Shown::kept_named"])
+    def test_hidden_items_may_change(self) -> None:
+        released = exemptions.without_hidden(api(WITH_HIDDEN))
         today = api(edited(WITH_HIDDEN, ("free_", "other_"), ("internal", "shared")))
         passed, report = semver_checks.compare(released, today)
         self.assertTrue(passed, report)
         self.assertEqual(signatures.changes(released, today), [])
         changes = signatures.changes(released, api(edited(WITH_HIDDEN, ("kept_", "other_"))))
-        self.assertEqual(changes, ["upper::Shown::kept_named", "upper::Shown::kept_plain"])
+        self.assertEqual(changes, ["upper::Shown::kept_plain"])
+
+    def test_only_the_accepted_breaks_pass(self) -> None:
+        today = edited(
+            RELEASED,
+            ("pub size", "pub bytes"),
+            ("pub fn removed", "fn removed"),
+            ("Closed { A }", "Closed { A, B }"),
+            ("fn again", "fn anew"),
+            ("impl From<u8> for Handle { fn from(_: u8) -> Self { Self(()) } }", ""),
+        )
+        apis = api(RELEASED), api(today)
+        names = ("Settings::size", "Settings::bytes", "removed", "Closed::B", "Handle::again")
+        accepted = {f"upper::{name}" for name in names}
+        self.assertLess(accepted, exemptions.paths(apis[0]) ^ exemptions.paths(apis[1]))
+        pruned = [exemptions.without(it, accepted) for it in apis]
+        passed, report = semver_checks.compare(*pruned)
+        self.assertTrue(passed, report)
+        self.assertEqual(signatures.changes(*pruned), ["upper::Handle: impl From"])
+
+    def test_only_open_structs_gain_fields(self) -> None:
+        today = edited(RELEASED, ("pub size", "pub more: u8, pub size"), ("pub low", "pub up: u8, pub low"))
+        apis = (exemptions.with_open_structs(api(it), ["upper::Settings"]) for it in (RELEASED, today))
+        passed, report = semver_checks.compare(*apis)
+        self.assertFalse(passed)
+        self.assertIn("Limits.up", report)
+        self.assertNotIn("Settings.more", report)
 
 
 if __name__ == "__main__":

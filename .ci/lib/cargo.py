@@ -46,9 +46,10 @@ def packages(workspace: Path, *, only_default: bool = False) -> dict[str, Json]:
     return {it["name"]: it for it in metadata["packages"] if it["id"] in members}
 
 
-def shipped_crates() -> list[str]:
-    """Returns the packages of the checkout that are published."""
-    return [name for name, package in packages(ROOT).items() if package["publish"] is None]
+def shipped_crates(workspace: Path = ROOT) -> list[str]:
+    """Returns the packages of a workspace that are published."""
+    found = packages(workspace)
+    return [it for it in found if found[it]["publish"] is None and it != FEATURES_PACKAGE]
 
 
 def write_manifest(folder: Path, manifest: Mapping[str, Any]) -> None:

@@ -10,7 +10,7 @@ from lib.cargo import ROOT
 
 from .markup import table
 
-# A test keeps this list equal to the metrics of an agent, without their former names.
+# A test keeps this list equal to the metrics of an agent.
 NAMES = ROOT / "swim-agent/tests/it/metrics.txt"
 
 

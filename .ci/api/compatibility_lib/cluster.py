@@ -1,4 +1,4 @@
-"""A cluster with agents of a release and of this checkout."""
+"""A cluster with agents of the last release and of this checkout."""
 
 from __future__ import annotations
 
@@ -10,14 +10,13 @@ from functools import partial
 from pathlib import Path
 
 from lab import Agent, Failure, Lab, wait
-from lib.releases import Release
 
 
 class Cluster:
     """Agents of both kinds. The lab has the old program, which runs all commands."""
 
-    def __init__(self, lab: Lab, release: Release, today: Path, *, has_quic: bool) -> None:
-        self.release, self.old, self.today = release, lab.program, today
+    def __init__(self, lab: Lab, today: Path, *, has_quic: bool) -> None:
+        self.old, self.today = lab.program, today
         self.lab, self.place, self.has_quic = lab, lab.folder, has_quic
         self.agents: dict[str, Agent] = {}
         self.first_key = self.keygen("first.key")

@@ -54,7 +54,7 @@ def prepared(api: Json) -> Json:
     for item in list(api["index"].values()):
         if "struct" in item["inner"]:
             add_private_field(api, item)
-        # Old names stay as hidden aliases. They must be compared, and not count as removed.
+        # An item that is hidden now still works for the programs of the release.
         item["attrs"] = [it for it in item["attrs"] if it != {"other": "#[doc(hidden)]"}]
         ids = item["inner"].get("enum", {}).get("variants", [])
         variants = [api["index"][str(id)]["inner"]["variant"] for id in ids]

@@ -20,7 +20,6 @@ from typing import Any
 from compatibility_lib.extended import instances
 from compatibility_lib.upgrade import has_line
 from lab import Agent, Lab
-from lib.releases import Release
 
 # The files have these addresses.
 MEMBERS = ("owner", "peer", "absent", "crashed")
@@ -29,6 +28,16 @@ MAINTENANCE = "new kernel"
 REPORT_EVENT = (
     "echo $SWIM_EVENT $SWIM_KV_ACTION $SWIM_KV_KEY $SWIM_SERVICE_STATUS $SWIM_SERVICE_ID $(cat)"
 )
+
+
+def numbers(version: str) -> list[int]:
+    """Returns the numbers by which releases are ordered."""
+    return [*map(int, version.split("."))]
+
+
+def is_since(version: str, first: str) -> bool:
+    """Returns true if a release is that one or a later one."""
+    return numbers(version) >= numbers(first)
 
 
 def member(lab: Lab, name: str, *flags: str) -> Agent:
@@ -40,10 +49,10 @@ def member(lab: Lab, name: str, *flags: str) -> Agent:
     return agent
 
 
-def owner(lab: Lab, release: Release) -> Agent:
+def owner(lab: Lab, version: str) -> Agent:
     """Returns the agent that has the data directory, not started yet. It has no seeds."""
     (lab.folder / "events.log").touch()
-    events = "member-join,member-failed" + (",kv,service" if release.is_since("0.5.0") else "")
+    events = "member-join,member-failed" + (",kv,service" if is_since(version, "0.5.0") else "")
     handler = f"--event-handler={events}={REPORT_EVENT} >> events.log"
     return member(lab, "owner", "--data-dir=data", "--meta=removed=no", handler)
 
@@ -60,14 +69,14 @@ def misses_member(agent: Agent) -> bool:
     return "missed" in missing and "missed" not in awaited
 
 
-def shown(agent: Agent, release: Release) -> dict[str, Any]:
+def shown(agent: Agent, version: str) -> dict[str, Any]:
     """Returns the answers of the owner, as far as the release stores them."""
     metadata = agent.members()[agent.name]["metadata"]
     answers: dict[str, Any] = {
         "metadata": {key: metadata.get(key) for key in ("zone", "note", "removed")},
         "is_primary": {key["id"]: key["primary"] > 0 for key in agent.get("/v1/keys")["keys"]},
     }
-    if release.is_since("0.3.0"):
+    if is_since(version, "0.3.0"):
         own = {id: it for id, it in instances(agent).items() if it["member"] == agent.name}
         for instance in own.values():
             checks = instance.get("checks", [])
@@ -76,6 +85,6 @@ def shown(agent: Agent, release: Release) -> dict[str, Any]:
                 instance["checks"] = [{"kind": check["kind"]} for check in checks]
                 instance.pop("reason", None)
         answers["instances"] = own
-    if release.is_since("0.5.0"):
+    if is_since(version, "0.5.0"):
         answers["lost"] = agent.get("/v1/services")["lost"]
     return answers

@@ -6,7 +6,7 @@ from host_lib import packages
 from host_lib.site import DROP_INS, Site
 from lib.manual import block
 
-# The drop-in that the unit of 0.6.0 advises.
+# A drop-in that hands the unit a token.
 CREDENTIAL = "[Service]\nLoadCredential=token:/etc/swim/operator.token\n"
 CHECKSUMS = "sha256sum /etc/swim/swim.toml /var/lib/swim/keyring"
 

@@ -9,10 +9,10 @@ import sys
 from pathlib import Path
 
 from lib.cargo import ROOT, TARGET, program_of_checkout
-from lib.releases import RELEASES
+from lib.releases import LAST
 
 NEW = TARGET / "ci/host"
-OLD, OLD_SOURCE = RELEASES[-1].folder / "packages", RELEASES[-1].folder / "checkout"
+OLD, OLD_SOURCE = LAST.folder / "packages", LAST.folder / "checkout"
 # The command line of tools/release/build would compile the program again.
 PACK = """
 import pathlib, runpy, sys
@@ -39,6 +39,6 @@ def build() -> None:
     if (OLD / "SHA256SUMS").exists():
         return
     OLD_SOURCE.mkdir(parents=True, exist_ok=True)
-    archive = subprocess.check_output(["git", "archive", RELEASES[-1].commit], cwd=ROOT)
+    archive = subprocess.check_output(["git", "archive", LAST.commit], cwd=ROOT)
     subprocess.run(["tar", "-xC", OLD_SOURCE], input=archive, check=True)
-    pack(OLD_SOURCE, RELEASES[-1].build(), OLD)
+    pack(OLD_SOURCE, LAST.build(), OLD)

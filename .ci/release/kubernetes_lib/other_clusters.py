@@ -8,9 +8,8 @@ from functools import partial
 from kubernetes_lib.installations import credentials, info
 from kubernetes_lib.namespace import Namespace, Pod, until
 from lib.cargo import ROOT
-from lib.releases import RELEASES
+from lib.releases import LAST
 
-FIRST_CHART = next(it for it in RELEASES if it.version == "0.8.0")
 ROLLOUT = "kubectl rollout status statefulset/swim"
 PARENT = """\
 apiVersion: v2
@@ -25,8 +24,8 @@ def has_no_problem(namespace: Namespace, pod: Pod) -> bool:
 
 
 def older_chart(namespace: Namespace) -> None:
-    """The chart of 0.8.0 upgrades with its values, and rolls back. No upgrade makes a key."""
-    archive = f"git -C '{ROOT}' archive {FIRST_CHART.commit}:deploy/helm"
+    """The last chart upgrades with its values, and rolls back. No upgrade makes a key."""
+    archive = f"git -C '{ROOT}' archive {LAST.commit}:deploy/helm"
     namespace.run(f"{archive} | tar -x && helm install swim ./swim --set replicas=2")
     namespace.until_formed(2)
     first = credentials(namespace)
@@ -34,7 +33,7 @@ def older_chart(namespace: Namespace) -> None:
     for command, is_old in ((upgrade, False), ("helm rollback swim 1", True)):
         namespace.run(f"{command} && {ROLLOUT}")
         for pod in namespace.until_formed(2):
-            assert (info(namespace, pod, "version") == FIRST_CHART.version) == is_old
+            assert (info(namespace, pod, "version") == LAST.version) == is_old
     assert credentials(namespace) == first, "Helm has replaced a Secret"
 
     # The old values are given again, and the full name of the seed does not exist.
