@@ -17,11 +17,14 @@ from lab.waiting import LIMIT, Failure
 
 Command = Sequence[str | Path]
 
+# Agents of the lab need no key in their namespaces, and write nothing to the home directory.
+DEFAULTS = {"SWIM_ALLOW_PLAINTEXT": "true", "SWIM_EPHEMERAL": "true"}
+
 
 def environment(more: Mapping[str, str] | None = None) -> dict[str, str]:
     """Returns the caller's environment without its settings for swim, and with `more`."""
     inherited = {key: it for key, it in os.environ.items() if not key.startswith("SWIM_")}
-    return inherited | dict(more or {})
+    return inherited | DEFAULTS | dict(more or {})
 
 
 @dataclass(frozen=True)

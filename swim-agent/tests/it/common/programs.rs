@@ -32,6 +32,10 @@ pub(crate) fn program(name: impl AsRef<OsStr>) -> Command {
     command.env("SWIM_HTTP_ADDR", "127.0.0.1:1");
     // A handler must outlast the waits of its test. The flag overrides this.
     command.env("SWIM_EVENT_HANDLER_TIMEOUT", "10m");
+    // No test writes to the home directory. Tests of the default set `XDG_STATE_HOME` instead.
+    command.env("SWIM_EPHEMERAL", "true");
+    // Tests in network namespaces have no keys, unless those are their point.
+    command.env("SWIM_ALLOW_PLAINTEXT", "true");
     command
 }
 
