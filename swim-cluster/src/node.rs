@@ -42,9 +42,9 @@ use crate::shared::NodeContext;
 /// A running node. Clones are handles to the same node; cloning is cheap.
 ///
 /// ```
-/// # use swim_cluster::{Node, Query};
-/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = Node::builder().name("web-1").join(["10.0.0.1:7946"]).spawn().await?;
+/// # use swim_cluster::NodeBuilder;
+/// # async fn example(builder: NodeBuilder) -> Result<(), Box<dyn std::error::Error>> {
+/// let node = builder.spawn().await?;
 /// node.handle_queries("load", async |_query| Ok("0.7".into()));
 /// // Until the join is done, the node may know only itself.
 /// node.joined().await?;

@@ -47,6 +47,7 @@ mod operator;
 mod orphans;
 mod outside;
 mod page;
+mod plaintext;
 mod portable;
 mod quic;
 mod reload;

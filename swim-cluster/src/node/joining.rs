@@ -60,7 +60,8 @@ impl Node {
     /// Replaces the seeds of [`NodeBuilder::join`](crate::NodeBuilder::join). The node asks the new
     /// ones until one answers, and keeps the members that it has. This does not wait for an answer.
     /// The same seeds, in any order, change nothing, so you can pass each result of your discovery.
-    /// A [provisional address](crate::NodeBuilder::bind) follows the new seeds.
+    /// A [provisional address](crate::NodeBuilder::bind) follows the new seeds. A node that
+    /// [must stay on loopback](crate::NodeBuilder::allow_plaintext) asks no seed elsewhere.
     ///
     /// # Errors
     /// The node has stopped. A seed that is invalid only counts as one that does not answer.

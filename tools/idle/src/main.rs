@@ -36,7 +36,7 @@ async fn main() -> Outcome {
 }
 
 async fn run_swim(bind: SocketAddr, seed: SocketAddr) -> Outcome {
-    let builder = Node::builder().name(bind.ip().to_string()).bind(bind);
+    let builder = Node::builder().name(bind.ip().to_string()).bind(bind).allow_plaintext(true);
     let node = builder.join([seed.to_string()]).spawn().await?;
     let mut members = node.watch();
     loop {

@@ -2,5 +2,6 @@
 
 mod insider;
 mod keys;
+mod plaintext;
 mod replay;
 mod traffic;

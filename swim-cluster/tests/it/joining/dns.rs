@@ -268,6 +268,7 @@ async fn silent_dns_server_does_not_prevent_start() {
     let dns = Dns::start();
     dns.silence();
     let agent = agent("a", &dns).bind(([0, 0, 0, 0], 0).into()).join(["seed.test:1"]);
+    let agent = agent.allow_plaintext(true);
     let started =
         tokio::time::timeout(Duration::from_secs(30), agent.spawn()).await.expect("in time");
     match started {

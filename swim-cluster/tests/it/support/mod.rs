@@ -7,7 +7,6 @@ pub(crate) mod dns;
 #[cfg(feature = "seal")]
 pub(crate) mod encryption;
 pub(crate) mod identifying;
-#[cfg(feature = "dns")]
 pub(crate) mod namespace;
 pub(crate) mod rerouted;
 pub(crate) mod skip;

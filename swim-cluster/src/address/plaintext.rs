@@ -1,0 +1,37 @@
+//! Keeps a node without keys on loopback, because any host that reaches it could join.
+//!
+//! Such a node binds once and never moves, so [`check_bind`] sees each address that it ever has.
+
+use std::net::SocketAddr;
+
+use crate::builder::Settings;
+use crate::discovery::Lookup;
+use crate::error::SpawnError;
+
+impl Settings {
+    /// Returns whether the node must stay on loopback. A transport of the program may have its own
+    /// encryption, or be no network at all.
+    pub(crate) fn is_loopback_only(&self) -> bool {
+        self.keys.is_none() && !self.allows_plaintext && !self.has_own_transport
+    }
+}
+
+/// Checks an address that such a node would bind.
+pub(crate) fn check_bind(address: SocketAddr) -> Result<(), SpawnError> {
+    if is_loopback(&address) { Ok(()) } else { Err(SpawnError::Plaintext) }
+}
+
+/// Fails the lookup of a seed that such a node must not contact. Its streams would leave the host
+/// from any address, and carry the member list.
+pub(crate) fn check_seed(lookup: Lookup) -> Lookup {
+    if lookup.addresses.iter().flatten().all(is_loopback) {
+        return lookup;
+    }
+    let why = "it is not on loopback, where this agent stays until it is restarted with a key or \
+        `allow_plaintext`";
+    Lookup::new(&lookup.seed, Err(why.to_owned()))
+}
+
+fn is_loopback(address: &SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
+}
