@@ -69,6 +69,16 @@ pub enum KeysError {
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
+    /// The node has its keys neither from [`Keys::read`](super::Keys::read) nor from
+    /// [`Keys::stored_by`](super::Keys::stored_by).
+    #[error(
+        "this member cannot store keys, so a restart would undo the change: its program needs \
+         `Keys::read` or `Keys::stored_by`"
+    )]
+    NoStore,
+    /// The function of [`Keys::stored_by`](super::Keys::stored_by) has failed.
+    #[error("the program cannot store the keyring: {0}")]
+    Store(io::Error),
 }
 
 impl KeysError {

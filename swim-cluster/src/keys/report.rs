@@ -64,7 +64,8 @@ impl KeyReport {
 /// # Encryption keys
 ///
 /// [`keys`](crate::keys) describes a rotation. Each query ends when all live members have answered,
-/// or after ten seconds. Without `force`, `use_key` and `remove_key` send two queries.
+/// or after ten seconds. Without `force`, `use_key` and `remove_key` send two queries. A step fails
+/// at once if it would change this node's keys, and the node has [no store](KeysError::NoStore).
 impl Node {
     /// Lists the keys of all members.
     ///
@@ -80,7 +81,7 @@ impl Node {
     /// As [`keys`](Self::keys). Also if this node's own keyring is full.
     pub async fn install_key(&self, key: &Key) -> Result<KeyReport, KeysError> {
         let holder = self.holder()?;
-        holder.seal().keyring().install(key.clone())?;
+        holder.check(|ring| ring.install(key.clone()))?;
         let wrapped = holder.seal().wrap(key)?;
         self.query_keys(&Request::Install(wrapped)).await
     }
@@ -92,7 +93,7 @@ impl Node {
     /// any member has not confirmed that it has the key. Dead members count too, because they may
     /// come back.
     pub async fn use_key(&self, id: KeyId, force: bool) -> Result<KeyReport, KeysError> {
-        self.holder()?.seal().keyring().use_key(id)?;
+        self.holder()?.check(|ring| ring.use_key(id))?;
         if !force {
             self.check_ready("using", id, |keys| keys.holds(id)).await?;
         }
@@ -105,7 +106,7 @@ impl Node {
     /// As [`keys`](Self::keys). Also if this node encrypts with the key. Without `force`, also if
     /// any member has not confirmed that it encrypts with another key.
     pub async fn remove_key(&self, id: KeyId, force: bool) -> Result<KeyReport, KeysError> {
-        self.holder()?.seal().keyring().remove(id)?;
+        self.holder()?.check(|ring| ring.remove(id))?;
         if !force {
             self.check_ready("removing", id, |keys| !keys.uses(id)).await?;
         }

@@ -2,12 +2,15 @@
 #![cfg(feature = "seal")]
 
 use std::collections::BTreeSet;
-use std::fs;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use std::{fs, io};
 
-use crate::support::encryption::{counters, encrypted_cluster, new_key, suspected_members};
-use crate::support::{Raw, alive, builder, options, state, until};
-use swim_cluster::keys::{Keyring, Keys, Mode, read_private, write_private};
+use crate::support::encryption::{
+    changeable, counters, encrypted_cluster, new_key, suspected_members,
+};
+use crate::support::{Raw, alive, builder, cluster_of, options, state, until};
+use swim_cluster::keys::{Keyring, Keys, KeysError, Mode, read_private, write_private};
 use swim_cluster::{BroadcastError, EventItem, Node, Query};
 use swim_core::{GossipMessage, MemberState, Notice, Said, Stamp, UserNotice, UserQuery};
 use swim_transport::Network;
@@ -76,7 +79,7 @@ async fn reaped_member_still_blocks_rotation() {
     let (first, second) = (old.id(), new.id());
     let ring = Keyring::new(old);
     let start = |number: u8, boot_epoch| {
-        let builder = builder(&network, number).seal(ring.clone(), Mode::Require);
+        let builder = builder(&network, number).seal(changeable(&ring), Mode::Require);
         let options = swim_core::Options { boot_epoch, ..options(number.into()) };
         builder.options(options).data_dir(directory.path().join(format!("n{number}"))).spawn()
     };
@@ -177,6 +180,78 @@ async fn unwritable_keyring_file_rejects_the_change() {
     assert_eq!(held, ring.to_text().as_bytes(), "the keyring file is unchanged");
 }
 
+/// Starts an agent that accepts changes, and `n2` with these keys.
+async fn pair_with(network: &Network, keys: Keys) -> Vec<Node> {
+    let both = [(1, changeable(keys.ring())), (2, keys)];
+    cluster_of(both, |(number, keys)| builder(network, number).seal(keys, Mode::Require)).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_without_a_store_blocks_each_step() {
+    let (network, [old, spare, new]) = (Network::new(), [(); 3].map(|()| new_key()));
+    let mut ring = Keyring::new(old.clone());
+    ring.install(spare.clone()).unwrap();
+    let agents = pair_with(&network, ring.into()).await;
+    let before = agents[0].keys().await.unwrap();
+    for own_step in [
+        agents[1].install_key(&new).await,
+        agents[1].use_key(spare.id(), true).await,
+        agents[1].remove_key(spare.id(), true).await,
+    ] {
+        assert!(matches!(own_step, Err(KeysError::NoStore)), "{own_step:?}");
+    }
+    // A step that changes nothing needs no store.
+    assert_eq!(agents[1].install_key(&spare).await.unwrap(), before);
+
+    let report = agents[0].install_key(&new).await.unwrap();
+    assert!(report.unconfirmed(|keys| keys.holds(new.id()))["n2"].contains("`Keys::stored_by`"));
+    let error = agents[0].use_key(new.id(), false).await.unwrap_err().to_string();
+    assert!(error.contains("n2"), "{error}");
+    assert_eq!(agents[0].use_key(spare.id(), false).await.unwrap().using(spare.id()), 1);
+    let error = agents[0].remove_key(old.id(), false).await.unwrap_err().to_string();
+    assert!(error.contains("n2"), "{error}");
+    assert_eq!(agents[0].keys().await.unwrap().members["n2"], before.members["n2"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn program_returns_with_the_keys_it_stored() {
+    let (network, old, new) = (Network::new(), new_key(), new_key());
+    let stored = Arc::new(Mutex::new(Keyring::new(old.clone())));
+    let load = || {
+        let (ring, stored) = (stored.lock().unwrap().clone(), Arc::clone(&stored));
+        Keys::stored_by(ring, move |ring| {
+            stored.lock().unwrap().clone_from(ring);
+            Ok(())
+        })
+    };
+    let agents = pair_with(&network, load()).await;
+    agents[0].install_key(&new).await.unwrap();
+    agents[0].use_key(new.id(), false).await.unwrap();
+    assert_eq!(agents[0].remove_key(old.id(), false).await.unwrap().holding(old.id()), 0);
+    agents[1].abort().await;
+
+    let again = swim_core::Options { boot_epoch: 2, ..options(2) };
+    let again = builder(&network, 2).options(again).seal(load(), Mode::Require);
+    alive(&again.spawn().await.unwrap(), 2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn failing_store_of_a_program_changes_nothing() {
+    type Store = fn(&Keyring) -> io::Result<()>;
+    let stores: [(Store, _); 2] = [
+        (|_| Err(io::Error::other("the vault is sealed")), "the vault is sealed"),
+        (|_| panic!("a bug of the program"), "panicked"),
+    ];
+    for (store, why) in stores {
+        let (network, new) = (Network::new(), new_key());
+        let agents = pair_with(&network, Keys::stored_by(Keyring::new(new_key()), store)).await;
+        for _ in 0..2 {
+            let report = agents[0].install_key(&new).await.unwrap();
+            assert!(report.unconfirmed(|keys| keys.holds(new.id()))["n2"].contains(why));
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn key_queries_are_hidden_from_users() {
     let network = Network::new();
@@ -203,7 +278,7 @@ async fn plaintext_packet_cannot_change_keys() {
     let (one, other) = (new_key(), new_key());
     let mut ring = Keyring::new(one.clone());
     ring.install(other.clone()).unwrap();
-    let agent = builder(&network, 1).seal(ring, Mode::Send).spawn().await.unwrap();
+    let agent = builder(&network, 1).seal(changeable(&ring), Mode::Send).spawn().await.unwrap();
     let raw = Raw::new(&network, 99);
     raw.introduce("raw", 1).await;
     for (number, request) in

@@ -1,0 +1,81 @@
+//! Stores a changed keyring where the next start of the node finds it.
+
+use std::panic::AssertUnwindSafe;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fmt, io};
+
+use swim_transport::internal::is_shortage;
+use swim_wire::seal::Keyring;
+
+use crate::internal::file::is_unconfirmed;
+use crate::keys::error::KeysError;
+use crate::keys::file::write_private;
+use crate::panics::catch;
+
+type Callback = dyn Fn(&Keyring) -> io::Result<()> + Send + Sync;
+
+#[derive(Clone)]
+pub(crate) enum Store {
+    File(PathBuf),
+    /// The wrapper keeps [`Keys`](super::Keys) unwind safe.
+    Program(Arc<AssertUnwindSafe<Box<Callback>>>),
+}
+
+impl Store {
+    pub(super) fn program(
+        store: impl Fn(&Keyring) -> io::Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        Self::Program(Arc::new(AssertUnwindSafe(Box::new(store))))
+    }
+
+    pub(super) fn file(&self) -> Option<&Path> {
+        if let Self::File(path) = self { Some(path) } else { None }
+    }
+
+    /// Replaces the `current` keys by the `new` ones. This blocks.
+    pub(super) fn replace(&self, current: &Keyring, new: &Keyring) -> Result<(), KeysError> {
+        match self {
+            Self::File(path) => replace_file(path.clone(), &current.to_text(), &new.to_text()),
+            Self::Program(store) => catch(|| (store.0)(new))
+                .unwrap_or_else(|| Err(io::Error::other("its function has panicked")))
+                .map_err(KeysError::Store),
+        }
+    }
+}
+
+impl fmt::Debug for Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path) => path.fmt(f),
+            Self::Program(_) => f.write_str("Program"),
+        }
+    }
+}
+
+fn replace_file(path: PathBuf, current: &str, new: &str) -> Result<(), KeysError> {
+    let written = match is_edited(&path, [current, new]) {
+        Ok(true) => return Err(KeysError::Edited { path }),
+        Ok(false) => write_private(&path, new.as_bytes()),
+        Err(shortage) => Err(shortage),
+    };
+    if written.as_ref().is_err_and(is_unconfirmed) {
+        // The keys in use stay, so the file must not keep the new ones.
+        let _ = write_private(&path, current.as_bytes());
+    }
+    written.map_err(|why| KeysError::Write { path, why })
+}
+
+/// Returns whether the file has neither the old keys nor the new ones. The new ones may come from
+/// another node that shares the file. A missing file does not count as edited.
+///
+/// # Errors
+/// The process lacks the resources to read the file.
+fn is_edited(path: &Path, known: [&str; 2]) -> io::Result<bool> {
+    match crate::keys::ring(path) {
+        Ok(found) => Ok(!known.contains(&found.to_text().as_str())),
+        Err(KeysError::Read(error)) if is_shortage(&error) => Err(error),
+        Err(KeysError::Read(error)) => Ok(error.kind() != io::ErrorKind::NotFound),
+        Err(_) => Ok(true),
+    }
+}
