@@ -114,6 +114,7 @@ fn failed_member_blocks_rotation_and_rejoins_by_file() {
     until("its log explains the failed join", || {
         lost.process.stderr().contains("the encryption keys are equal")
     });
+    assert!(lost.process.stderr().contains("get a new invitation (`swim invite`)"));
     let named = format!("packet encrypted with key {old}, which is not in this node's keyring");
     until("their logs name its key", || a.process.stderr().contains(&named));
     assert_eq!(lost.states(), "c:alive");

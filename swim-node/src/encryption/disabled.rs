@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use bytes::BytesMut;
 
-use super::Plaintext;
+use super::{Mismatch, Plaintext};
 use crate::diagnostics::counters::Counters;
 use crate::diagnostics::status::SessionCounts;
 
@@ -16,7 +16,9 @@ pub(crate) fn is_own_packet(error: &OpenError) -> bool {
     match *error {}
 }
 
-pub(crate) use is_own_packet as is_plaintext;
+pub(crate) fn mismatch(error: &OpenError) -> Option<Mismatch> {
+    match *error {}
+}
 
 pub(crate) fn is_encrypted(_: &[u8]) -> bool {
     false

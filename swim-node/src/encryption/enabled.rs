@@ -8,7 +8,7 @@ use bytes::BytesMut;
 pub(crate) use swim_wire::seal::{Carrier, OpenError, is_sealed as is_encrypted};
 use swim_wire::seal::{OVERHEAD, Opened, Seal, SealError};
 
-use super::Plaintext;
+use super::{Mismatch, Plaintext};
 use crate::diagnostics::counters::Counters;
 use crate::diagnostics::status::SessionCounts;
 use crate::log_limit::LogLimit;
@@ -23,9 +23,15 @@ pub(crate) fn is_own_packet(error: &OpenError) -> bool {
     matches!(error, OpenError::Reflected)
 }
 
-/// Returns whether a packet was rejected because it is not encrypted.
-pub(crate) fn is_plaintext(error: &OpenError) -> bool {
-    matches!(error, OpenError::Plain)
+/// Returns the setting that explains why a packet was rejected, if one does.
+pub(crate) fn mismatch(error: &OpenError) -> Option<Mismatch> {
+    match error {
+        OpenError::Plain => Some(Mismatch::Mode),
+        OpenError::Version { .. } => Some(Mismatch::Version),
+        OpenError::UnknownKey { .. } => Some(Mismatch::Keys),
+        OpenError::Forged => Some(Mismatch::Cluster),
+        _ => None,
+    }
 }
 
 /// The keys and sessions of a node, if it has any.

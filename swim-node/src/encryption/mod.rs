@@ -17,3 +17,14 @@ pub(crate) struct Plaintext<'p> {
     pub(crate) packet: &'p [u8],
     pub(crate) was_encrypted: bool,
 }
+
+/// The setting in which the sender of a rejected packet probably differs from this node.
+#[derive(Clone, Copy, Hash)]
+pub(crate) enum Mismatch {
+    Cluster,
+    Version,
+    Keys,
+    /// The sender does not encrypt.
+    #[cfg(feature = "seal")]
+    Mode,
+}

@@ -376,17 +376,40 @@ async fn refused_join_is_logged_once_per_host() {
 
 #[cfg(feature = "seal")]
 #[tokio::test(start_paused = true)]
-async fn refused_plaintext_join_is_logged() {
+async fn each_wrong_setting_is_logged_once() {
     use swim_cluster::keys::{Keyring, Mode};
 
     Log::start();
     let network = Network::new();
-    let ring = Keyring::new(crate::support::encryption::new_key());
-    let _seed = builder(&network, 1).seal(ring, Mode::Require).spawn().await.unwrap();
-    let agent = spawn(&network, 2).await;
-    tokio::time::sleep(Duration::from_secs(60)).await;
-    assert!(!agent.info().await.unwrap().ready);
-    let mut lines = Log::lines();
-    lines.retain(|line| line.contains("join refused: plaintext packet"));
-    assert_eq!(lines.len(), 1, "{lines:?}");
+    let [ring, other] = [(); 2].map(|()| Keyring::new(crate::support::encryption::new_key()));
+    let seed = builder(&network, 1).cluster("production").seal(ring.clone(), Mode::Require);
+    let _seed = seed.spawn().await.unwrap();
+    let _plain_seed = over(network.bind(addr(9)).unwrap(), 1).spawn().await.unwrap();
+    // The operator of two hosts corrects one setting after the other.
+    for (ring, seed, why) in [
+        (None, 1, "plaintext packet"),
+        (Some(&other), 1, "not in this node's keyring"),
+        (Some(&ring), 1, "its cluster name is probably not \"production\""),
+        (Some(&ring), 9, "this agent has no keys"),
+    ] {
+        let mut agents = Vec::new();
+        for number in [2, 3] {
+            let mut agent = builder(&network, number).cluster("prod");
+            if let Some(ring) = ring {
+                agent = agent.seal(ring.clone(), Mode::Require);
+            }
+            let agent = agent.spawn().await.unwrap();
+            agent.set_seeds(vec![addr(seed).to_string()]).await.unwrap();
+            agents.push(agent);
+        }
+        tokio::time::sleep(Duration::from_secs(120)).await;
+        for agent in agents {
+            let host = format!("{}:", agent.local_addr().ip());
+            let mut lines = Log::lines();
+            lines
+                .retain(|it| it.contains("join refused") && it.contains(why) && it.contains(&host));
+            assert_eq!(lines.len(), 1, "{why}: {:?}", Log::lines());
+            agent.abort().await;
+        }
+    }
 }
