@@ -389,7 +389,7 @@ async fn each_wrong_setting_is_logged_once() {
     for (ring, seed, why) in [
         (None, 1, "plaintext packet"),
         (Some(&other), 1, "not in this node's keyring"),
-        (Some(&ring), 1, "its cluster name is probably not \"production\""),
+        (Some(&ring), 1, "the cluster name is probably not \"production\""),
         (Some(&ring), 9, "this agent has no keys"),
     ] {
         let mut agents = Vec::new();
