@@ -128,6 +128,28 @@ fn change_or_stop_restores_the_directory_at_once() {
 }
 
 #[test]
+fn other_users_can_open_no_file() {
+    let (agent, data) = filled("modes");
+    let modes = || FILES.map(|(file, _)| mode(&data.join(file)));
+    assert_eq!(modes(), [0o600; FILES.len()]);
+    drop(agent);
+    // As after a backup that has not kept the modes.
+    for file in ["lock", "state", "handlers.json"] {
+        fs::set_permissions(data.join(file), fs::Permissions::from_mode(0o644)).unwrap();
+    }
+    let _agent = start(&data);
+    until("all are private again", || modes() == [0o600; FILES.len()]);
+    assert_eq!(mode(&data), 0o710, "the user has chosen this");
+
+    let _other = Agent::start("b", &["--data-dir", data.join("new/b").to_str().unwrap()]);
+    assert_eq!(["new", "new/b"].map(|it| mode(&data.join(it))), [0o700; 2]);
+}
+
+fn mode(path: &Path) -> u32 {
+    fs::metadata(path).unwrap().permissions().mode() & 0o777
+}
+
+#[test]
 fn files_of_a_second_agent_stay_untouched() {
     let data = directory("deleted-taken");
     let args = ["--data-dir", data.to_str().unwrap()];

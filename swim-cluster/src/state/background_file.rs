@@ -81,7 +81,12 @@ impl BackgroundFile {
             let shared = Arc::clone(&self.0);
             let read = blocking::spawn(&Handle::current(), move || {
                 let Shared { directory, path, .. } = &*shared;
-                directory.access(path, || file::read(path, mebibytes)).map(|bytes| parse(&bytes))
+                let read = directory.access(path, || {
+                    // The next write may be far off.
+                    file::make_private(path);
+                    file::read(path, mebibytes)
+                });
+                read.map(|bytes| parse(&bytes))
             });
             match read.await {
                 Ok(Ok(contents)) => return contents,
@@ -212,7 +217,7 @@ mod tests {
             (place.path().join("a"), place.path().join("a.new"), DataDir::default());
         fs::create_dir_all(&obstacle).unwrap();
         fs::write(&path, "old").unwrap();
-        let file = BackgroundFile::new(directory.clone(), path.clone(), Readers::ByUmask);
+        let file = BackgroundFile::new(directory.clone(), path.clone(), Readers::OwnerInPlace);
         file.mark_outdated();
         file.flush(text("too early")).await.unwrap();
         let stored = file.clone().read(1, <[u8]>::to_vec, |_, error| panic!("{error}")).await;

@@ -2,16 +2,16 @@
 //!
 //! A lock belongs to a file and not to its name. After a deletion, it keeps no other node away.
 
-use std::fs::{self, File, Metadata, OpenOptions};
+use std::fs::{self, File, Metadata};
 #[cfg(unix)]
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt, chown};
+use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::{fmt, io};
 
 use fs4::TryLockError;
 
-use crate::internal::file::create_directory_with;
+use crate::internal::file::{create_directory, open_private};
 use crate::internal::lock;
 use crate::state::error::StateError;
 
@@ -119,11 +119,7 @@ impl DirectoryLock {
     }
 
     fn create(&self, path: &Path) -> io::Result<()> {
-        let mut builder = fs::DirBuilder::new();
-        // A deleted parent may have been all that kept other users away.
-        #[cfg(unix)]
-        builder.mode(0o700);
-        let created = create_directory_with(&mut builder, path);
+        let created = create_directory(path);
         let former = lock(&self.last_seen);
         // Only root may choose the owner. The members of a group may still choose that group.
         #[cfg(unix)]
@@ -148,8 +144,9 @@ pub(super) fn lost() -> io::Error {
 /// Locks the directory until the returned file is closed or the process ends.
 pub(super) fn lock_file(directory: &Path) -> Result<File, StateError> {
     let path = directory.join(LOCK_FILE);
-    let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-    let file = file.map_err(|source| StateError::Io { path: path.clone(), source })?;
+    // Any user who can read the file can take its lock.
+    let file =
+        open_private(&path).map_err(|source| StateError::Io { path: path.clone(), source })?;
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(StateError::InUse { path: directory.to_owned() }),
