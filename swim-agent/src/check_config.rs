@@ -10,6 +10,7 @@ use swim_cli::output::failure::{self, Failure};
 use swim_cli::output::journal::Priority;
 use swim_cli::output::{self, printable};
 
+use crate::agent::default_directory;
 use crate::settings::{self, Flags, Problem, Rejected, Scope, Severity};
 
 /// Check configuration files and list all errors with their lines.
@@ -77,6 +78,7 @@ pub(crate) fn run(Args { mut files, format, mut flags }: Args) -> Result<(), Fai
             Ok(mut loaded) => {
                 let keyring = loaded.settings.keyring_file.as_ref().and_then(|it| it.0.file());
                 loaded.warnings.extend(keyring.and_then(owner_warning));
+                loaded.warnings.extend(default_directory::warning(&loaded.settings));
                 let bind = loaded.settings.bind.as_ref();
                 loaded.warnings.extend(bind.and_then(|bind| bind.absence_warning()));
                 (Vec::new(), Vec::new(), loaded.warnings)

@@ -10,7 +10,7 @@ use swim_cluster::Node;
 use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 
-use crate::settings::Profile;
+use crate::settings::Settings;
 
 /// Time between two checks whether other seeds are still silent.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -19,17 +19,22 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) fn text(
     handle: &Node,
     admin: &[HttpAddr],
-    profile: Profile,
+    settings: &Settings,
     ports: &[(&str, String)],
 ) -> String {
-    let lines: [(&str, &dyn Display); 7] = [
+    let data_dir = match &settings.data_dir {
+        Some(path) => printable(&path.to_string_lossy()).into_owned(),
+        None => "none, so this agent stores nothing".to_owned(),
+    };
+    let lines: [(&str, &dyn Display); 8] = [
         ("swim", &env!("CARGO_PKG_VERSION")),
         ("name", &printable(handle.name())),
         ("bind", &handle.local_addr()),
         ("advertise", &handle.advertise_addr()),
         ("http", admin.first().unwrap_or(&HttpAddr::None)),
+        ("data_dir", &data_dir),
         ("cluster", &printable(handle.cluster())),
-        ("profile", &profile.as_str()),
+        ("profile", &settings.profile.as_str()),
     ];
     let mut banner = String::new();
     let ports = ports.iter().map(|(key, address)| (*key, address as &dyn Display));

@@ -4,6 +4,7 @@ mod addresses;
 mod banner;
 #[cfg(feature = "catalog")]
 mod catalog;
+pub(crate) mod default_directory;
 pub(crate) mod logging;
 mod orphans;
 mod reload;

@@ -18,6 +18,7 @@ mod config_directory;
 mod data_dir;
 #[cfg(feature = "catalog")]
 mod debug;
+mod default_directory;
 #[cfg(feature = "catalog")]
 mod deleted_data_dir;
 mod demo;

@@ -1,0 +1,119 @@
+//! The data directory of an agent that is given none.
+
+use std::env;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use swim_cluster::internal::{check_path, host_name};
+
+use crate::settings::Settings;
+
+/// The ways out if the default directory cannot be used.
+pub(super) const REMEDY: &str = "set another directory with data_dir, --data-dir; or store \
+                                 nothing with ephemeral, --ephemeral";
+
+/// Longest name of a file in bytes, on the common file systems.
+const MAX_NAME: usize = 255;
+
+/// Returns the default directory, or `None` if the agent has another one or stores nothing.
+///
+/// An agent that cannot leave loopback is a trial. With a directory, it would return to the cluster
+/// of an earlier trial.
+///
+/// # Errors
+/// The user has no folder for state.
+pub(super) fn find(settings: &Settings) -> Result<Option<PathBuf>, String> {
+    let may_use_network =
+        settings.keyring_file.is_some() || settings.tls_cert.is_some() || settings.allow_plaintext;
+    if settings.data_dir.is_some() || settings.ephemeral || !may_use_network {
+        return Ok(None);
+    }
+    // The start reports a host without a name.
+    let Some(name) = settings.name.clone().or_else(host_name) else { return Ok(None) };
+    let Some(folder) = state_folder() else {
+        return Err(format!("this user has no home for the default data directory ({REMEDY})"));
+    };
+    Ok(Some(folder.join("swim").join(file_name(&settings.cluster)).join(file_name(&name))))
+}
+
+/// Returns why this user could not start an agent with the default directory. It changes nothing.
+pub(crate) fn warning(settings: &Settings) -> Option<String> {
+    let path = match find(settings) {
+        Ok(path) => path?,
+        Err(why) => return Some(why),
+    };
+    let is_usable = check_path(&path).is_ok()
+        && path.ancestors().find(|it| it.exists()).is_some_and(is_writable);
+    let why = format!("this user cannot write the default data directory {path:?} ({REMEDY})");
+    (!is_usable).then_some(why)
+}
+
+#[cfg(unix)]
+fn is_writable(directory: &Path) -> bool {
+    use rustix::fs::{Access, access};
+    access(directory, Access::WRITE_OK | Access::EXEC_OK).is_ok()
+}
+
+#[cfg(not(unix))]
+fn is_writable(_directory: &Path) -> bool {
+    true
+}
+
+/// Follows the XDG Base Directory Specification, which ignores relative paths.
+fn state_folder() -> Option<PathBuf> {
+    let variable = |name| env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
+    variable("XDG_STATE_HOME")
+        .or_else(|| if cfg!(windows) { variable("LOCALAPPDATA") } else { None })
+        .or_else(|| swim_util::home::expand("~/.local/state").ok())
+}
+
+/// Turns a name into one part of a path. The result must stay the same in all releases, or agents
+/// would no longer find their directories.
+fn file_name(name: &str) -> String {
+    let mut escaped = String::new();
+    for (at, byte) in name.bytes().enumerate() {
+        // Dots alone name other directories, and Windows drops a dot at the end.
+        let is_inner_dot = byte == b'.' && at > 0 && at + 1 < name.len();
+        if byte.is_ascii_alphanumeric() || b"-_".contains(&byte) || is_inner_dot {
+            escaped.push(byte.into());
+        } else {
+            let _ = write!(escaped, "%{byte:02X}");
+        }
+    }
+    if escaped.len() > MAX_NAME {
+        // FNV-1a. No shorter name has a `+`.
+        let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+        let suffix = format!("+{:016x}", name.bytes().fold(0xcbf2_9ce4_8422_2325, step));
+        escaped.truncate(MAX_NAME - suffix.len());
+        escaped += &suffix;
+    }
+    escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_name_is_one_part_of_a_path() {
+        for (name, expected) in [
+            ("web-1.Example_org", "web-1.Example_org"),
+            (".", "%2E"),
+            ("..", "%2E%2E"),
+            ("../a\\b:", "%2E.%2Fa%5Cb%3A"),
+            ("%2E", "%252E"),
+            ("\u{e4} +", "%C3%A4%20%2B"),
+        ] {
+            assert_eq!(file_name(name), expected);
+        }
+    }
+
+    #[test]
+    fn long_names_fit_and_differ() {
+        assert_eq!(file_name(&"a".repeat(255)), "a".repeat(255));
+        let [one, other] = ["a", "b"].map(|end| file_name(&("/".repeat(254) + end)));
+        assert_eq!((one.len(), other.len()), (MAX_NAME, MAX_NAME));
+        assert_ne!(one, other);
+        assert!(one.ends_with("%+d67173c3e7806ac2"), "{one}");
+    }
+}

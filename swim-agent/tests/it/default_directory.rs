@@ -1,0 +1,84 @@
+//! Tests of the data directory of an agent that is given none.
+#![cfg(unix)]
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::common::{Agent, assert_fails, directory, file, run, stderr, succeeded, swim};
+
+/// Returns the command of a user who has this home directory, and has set nothing.
+fn command(home: &Path, args: &[&str]) -> Command {
+    let mut command = swim(args);
+    command.env_remove("SWIM_EPHEMERAL").env_remove("SWIM_ALLOW_PLAINTEXT").env("HOME", home);
+    command
+}
+
+fn start(home: &Path, args: &[&str]) -> Agent {
+    Agent::of("a", command(home, &[&["agent", "--name=a"], args].concat()))
+}
+
+/// Returns the directory that the agent has printed.
+fn shown(agent: &Agent) -> String {
+    let banner = agent.process.stdout();
+    banner.lines().find_map(|line| line.strip_prefix("data_dir: ")).expect("a line").to_owned()
+}
+
+#[test]
+fn agent_with_a_key_keeps_its_changes() {
+    let home = directory("default-key");
+    let keyring = home.join("keyring");
+    succeeded(&run(&["keygen", "--out", keyring.to_str().unwrap()]));
+    let key = format!("--keyring-file={}", keyring.display());
+    let first = start(&home, &[&key]);
+    assert_eq!(Path::new(&shown(&first)), home.join(".local/state/swim/swim/a"));
+    first.store_metadata(&["role=db"]);
+    assert!(!first.ok(&["reload"]).contains("restart"));
+
+    let other = start(&home, &[&key, "--cluster=../other"]);
+    assert_eq!(Path::new(&shown(&other)), home.join(".local/state/swim/%2E.%2Fother/a"));
+    drop(first);
+    assert_eq!(start(&home, &[&key]).members()["a"]["metadata"]["role"], "db");
+}
+
+#[test]
+fn trial_and_ephemeral_agent_store_nothing() {
+    let home = directory("default-none");
+    for args in [&[][..], &["--allow-plaintext", "--ephemeral"]] {
+        let agent = start(&home, args);
+        agent.ok(&["meta", "set", "role=db"]);
+        assert_eq!(shown(&agent), "none, so this agent stores nothing");
+    }
+    assert_eq!(fs::read_dir(&home).unwrap().count(), 0);
+    let given = home.join("given");
+    let agent = start(&home, &["--ephemeral", "--data-dir", given.to_str().unwrap()]);
+    assert!(Path::new(&shown(&agent)) == given && given.join("state").exists());
+}
+
+#[test]
+fn only_an_absolute_state_folder_counts() {
+    let home = directory("default-xdg");
+    let (usual, own) = (home.join(".local/state"), home.join("own"));
+    for (variable, folder) in [(own.to_str().unwrap(), &own), ("own", &usual), ("", &usual)] {
+        let mut agent = command(&home, &["agent", "--name=a", "--allow-plaintext"]);
+        agent.env("XDG_STATE_HOME", variable).current_dir(&home);
+        assert_eq!(Path::new(&shown(&Agent::of("a", agent))), folder.join("swim/swim/a"));
+    }
+}
+
+#[test]
+fn unusable_home_names_both_remedies() {
+    let config = file("default-unusable.toml", "allow_plaintext = true\n");
+    let check = |home| command(home, &["check-config", &config]).output().unwrap();
+    for (home, code) in [(Path::new("/dev/null"), 1), (Path::new("relative"), 2)] {
+        let args = ["agent", "--allow-plaintext", "--log-level=off"];
+        let output = command(home, &args).output().unwrap();
+        assert_fails(&output, code, "--data-dir; or store nothing with ephemeral");
+        // The agent may run as another user, or get a flag.
+        let checked = check(home);
+        assert!(checked.status.success() && stderr(&checked).contains("--ephemeral"));
+    }
+    let home = directory("default-check");
+    assert_eq!(stderr(&check(&home)), "");
+    assert_eq!(fs::read_dir(&home).unwrap().count(), 0);
+}
