@@ -60,6 +60,7 @@
 //! - `meta` in `/v1/query` matches equal values only, unless the node has
 //!   [patterns](swim_cluster::NodeBuilder::patterns).
 //! - `/v1/keys` needs the feature `seal`, and `/v1/kv` the feature `kv`.
+//! - Keys that are set through `/v1/kv` are not stored, like those that your service sets.
 //! - There is no configuration file, so `/v1/reload` answers 409.
 //! - There is no catalog of services, so `/v1/services` answers 404.
 

@@ -32,6 +32,7 @@ mod member_change;
 mod member_follower;
 mod member_watch;
 pub(crate) mod setup;
+pub(crate) mod stored;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;

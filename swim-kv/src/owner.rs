@@ -117,8 +117,7 @@ impl Owner {
         let name = cx.name().as_str();
         let before = store.get(name).map(|own| own.snapshot.clone()).unwrap_or_default();
         let changes = batch.effect_on(&before).inspect_err(|error| store.stats.count(*error))?;
-        let size = before.apply(&changes, before.version()).size();
-        store.find_room(cx, name, size).map(drop)
+        store.find_room(cx, name, before.size_after(&changes)).map(drop)
     }
 
     fn publish_soon(&mut self, now: Instant) {

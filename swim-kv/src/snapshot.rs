@@ -145,6 +145,16 @@ impl Snapshot {
         Self { version, ..self.clone() }
     }
 
+    /// Returns the size after changes of different keys. O(changes * log keys).
+    pub(crate) fn size_after(&self, changes: &[ChangeRef<'_>]) -> usize {
+        let size = |key: &str, value: Option<&[u8]>| {
+            value.map_or(0, |value| (key.len() + value.len()).max(MIN_SIZE))
+        };
+        let change =
+            |sum, &(key, value): &ChangeRef<'_>| sum + size(key, value) - size(key, self.get(key));
+        changes.iter().fold(self.size(), change)
+    }
+
     /// Returns the map after changes that are sorted by key. O(keys).
     pub(crate) fn apply(&self, changes: &[ChangeRef<'_>], version: u64) -> Self {
         debug_assert!(changes.is_sorted_by(|(key, _), (next, _)| key < next));
@@ -160,6 +170,7 @@ impl Snapshot {
         }
         entries.extend_from_slice(rest);
         let size = entries.iter().map(Entry::size).sum::<usize>();
+        debug_assert_eq!(size, self.size_after(changes));
         let size = size.try_into().unwrap_or(u32::MAX);
         Self { entries: entries.into(), version, size, is_stale: false }
     }

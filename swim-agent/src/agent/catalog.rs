@@ -13,7 +13,7 @@ use swim_admin::unbound::{UnboundAddress, UnboundAddresses};
 use swim_admin::{Access, consul};
 use swim_catalog::consul::{router, router_with_writes};
 use swim_catalog::dns::{self, Responder};
-use swim_catalog::{Catalog, Policy};
+use swim_catalog::{Catalog, CatalogError, Policy};
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cluster::Node;
 use swim_cluster::swim_transport::internal::boxed;
@@ -25,6 +25,7 @@ use tracing::{error, warn};
 
 use crate::agent::addresses;
 use crate::agent::shares::{CATALOG_DISK_THREADS, Listeners, Shares};
+use crate::agent::start::FEWER_KEYS;
 use crate::settings::Settings;
 
 /// Time limit for the last write.
@@ -138,7 +139,13 @@ impl Services {
         catalog.set_policy(policy).await;
         catalog.limit_checks(shares.checks);
         let configured = catalog.configure(settings.services.clone()).await;
-        configured.map_err(|error| Failure::Usage(format!("services: {error}")))?;
+        configured.map_err(|error| {
+            let hint = match error {
+                CatalogError::Keys(_) => format!(" (stored keys count too: {FEWER_KEYS})"),
+                _ => String::new(),
+            };
+            Failure::Usage(format!("services: {error}{hint}"))
+        })?;
         runtime.spawn(boxed(swim_handlers::services::forward(catalog.clone(), changes)));
         let servers = serve(node, &catalog, settings, ports, access, shares).map_err(failed)?;
         Ok(Self { catalog, checks, _servers: servers })

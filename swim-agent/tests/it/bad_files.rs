@@ -287,7 +287,7 @@ fn until_some<T>(found: impl FnMut() -> Option<T>) -> T {
 
 /// Runs a script in which `$D` is a file system of 64 KiB. Returns `None` if this system permits no
 /// mounts.
-fn on_tiny_disk(place: &Path, script: &str) -> Option<Output> {
+pub(crate) fn on_tiny_disk(place: &Path, script: &str) -> Option<Output> {
     let disk = place.join("disk");
     fs::create_dir_all(&disk).unwrap();
     let mount = r#"mount -t tmpfs -o size=64k,nr_inodes=20 none "$0" && exec "$@""#;

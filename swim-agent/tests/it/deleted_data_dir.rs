@@ -11,9 +11,10 @@ use crate::common::{Agent, assert_fails, directory, run, until};
 use crate::services::statuses;
 
 /// Each file, with a part of its contents.
-const FILES: [(&str, &str); 9] = [
+const FILES: [(&str, &str); 10] = [
     ("lock", ""),
     ("state", "primary"),
+    ("kv.state", "shard/7"),
     ("keyring", ":"),
     ("services.json", "worker"),
     ("services.extended.json", "new disk"),
@@ -40,6 +41,7 @@ fn filled(test: &str) -> (Agent, PathBuf) {
     assert!(run(&["keygen", "--out", &keyring]).status.success());
     let agent = start(&link);
     agent.ok(&["meta", "set", "role=primary"]);
+    agent.ok(&["kv", "set", "shard/7", "ready"]);
     agent.ok(&["service", "add", "worker", "--port=1", "--check-ttl=1h"]);
     agent.ok(&["service", "pass", "worker"]);
     agent.ok(&["service", "add", "db", "--port=2"]);

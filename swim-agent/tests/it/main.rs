@@ -61,6 +61,7 @@ mod service_screens;
 mod services;
 mod shortages;
 mod start;
+mod stored_keys;
 #[cfg(feature = "catalog")]
 mod stored_services;
 mod systemd;

@@ -28,7 +28,7 @@ pub struct Args {
 
 #[derive(Subcommand)]
 enum KvCommand {
-    /// Set a key of this agent. It lasts until the agent restarts.
+    /// Set a key of this agent. A data directory keeps it across restarts.
     Set {
         /// 1 to 255 bytes.
         #[arg(value_parser = key)]
@@ -39,6 +39,9 @@ enum KvCommand {
         /// Read the value from a file.
         #[arg(long, value_name = "FILE", conflicts_with = "value")]
         file: Option<PathBuf>,
+        /// Do not store the key, so that it ends with the agent's process.
+        #[arg(long)]
+        ephemeral: bool,
     },
     /// Remove keys of this agent.
     #[command(aliases = ["remove", "delete", "del"])]
@@ -89,12 +92,13 @@ fn key(text: &str) -> Result<String, String> {
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let client = &args.client;
     match &args.command {
-        KvCommand::Set { key, value, file } => {
+        KvCommand::Set { key, value, file, ephemeral } => {
             let value = PayloadBody::new(read_value(value.as_deref(), file.as_deref())?);
             let entry =
                 |text: Option<String>| text.map(|it| (key.clone(), it)).into_iter().collect();
             let (set, set_base64) = (entry(value.payload), entry(value.payload_base64));
-            let request = WriteRequest { set, set_base64, remove: Vec::new() };
+            let request =
+                WriteRequest { set, set_base64, remove: Vec::new(), ephemeral: *ephemeral };
             client.put("/v1/kv", &request)?.print(|body: &WrittenBody| {
                 format!("set {} (version {})", output::printable(key), body.version)
             })

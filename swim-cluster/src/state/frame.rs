@@ -12,6 +12,8 @@
 pub(super) const HEADER: &[u8] = b"SWIMST\x00\x01";
 /// First byte of a frame. It never occurs in UTF-8.
 const MARK: u8 = 0xf5;
+#[cfg(feature = "kv")]
+const ESCAPE: u8 = MARK + 1;
 /// Size of a frame without its payload, in bytes.
 pub(super) const OVERHEAD: usize = 10;
 /// Longest payload in bytes. It is far above the size of metadata, and limits the effect of a
@@ -22,12 +24,35 @@ const SHORT_PAYLOAD: usize = 512;
 
 /// Appends one frame to `out`.
 pub(super) fn append(kind: u8, payload: &[u8], out: &mut Vec<u8>) {
-    // Payloads are members and metadata, each limited to a few kilobytes.
+    // The largest payload is one key with its value.
     let length = u32::try_from(payload.len()).unwrap_or(u32::MAX).to_le_bytes();
     out.extend([MARK, kind]);
     out.extend(length);
     out.extend(checksum(kind, length, payload).to_le_bytes());
     out.extend(payload);
+}
+
+/// Returns a payload without the mark: it becomes `ESCAPE 0`, and `ESCAPE` becomes `ESCAPE 1`.
+#[cfg(feature = "kv")]
+pub(super) fn escape(payload: &[u8]) -> Vec<u8> {
+    let mut escaped = Vec::with_capacity(payload.len());
+    for &byte in payload {
+        match byte {
+            MARK | ESCAPE => escaped.extend([ESCAPE, byte - MARK]),
+            _ => escaped.push(byte),
+        }
+    }
+    escaped
+}
+
+#[cfg(feature = "kv")]
+pub(super) fn unescape(escaped: &[u8]) -> Vec<u8> {
+    let mut bytes = escaped.iter().copied();
+    let next = || match bytes.next()? {
+        ESCAPE => Some(MARK.wrapping_add(bytes.next()?)),
+        byte => Some(byte),
+    };
+    std::iter::from_fn(next).collect()
 }
 
 fn checksum(kind: u8, length: [u8; 4], payload: &[u8]) -> u32 {

@@ -1,0 +1,208 @@
+//! The file of the stored keys and values. A write is appended and synced, or changes nothing.
+//!
+//! The file has the [frames](frame) of the state file, one for each key that is set or removed. The
+//! kind of a frame says whether it ends its write, so a crash never leaves half of a write. Values
+//! are arbitrary bytes, so payloads are escaped: no part of a torn value can pass for a frame.
+//!
+//! A change of this format needs another file name, because any other header counts as damage.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Seek as _, SeekFrom, Write as _};
+use std::path::{Path, PathBuf};
+
+use prost::Message;
+
+use crate::internal::file::{self, Readers};
+use crate::state::data_dir::DataDir;
+use crate::state::directory_lock::is_at_path;
+use crate::state::error::StateError;
+use crate::state::frame;
+use crate::state::store::{KEY_FILE, SLACK};
+
+const HEADER: &[u8; frame::HEADER.len()] = b"SWIMKV\x00\x01";
+/// Kind of a frame after which its write goes on.
+const PART: u8 = 1;
+/// Kind of the last frame of a write.
+const END: u8 = 2;
+/// The keys of a member take at most 8 MiB when compacted, and so does one write.
+const MAX_MEBIBYTES: u64 = 64;
+
+/// Keys with their new values, or with `None` if they are removed.
+pub(crate) type Changes = BTreeMap<String, Option<Vec<u8>>>;
+
+#[derive(Clone, PartialEq, Message)]
+struct ChangeBody {
+    #[prost(string, tag = "1")]
+    key: String,
+    #[prost(bytes = "vec", optional, tag = "2")]
+    value: Option<Vec<u8>>,
+}
+
+/// A write that has failed.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    pub(crate) error: io::Error,
+    /// Whether the file may have the write all the same, until it is repaired.
+    pub(crate) may_be_stored: bool,
+}
+
+/// The stored keys, on disk and in memory.
+pub(crate) struct KeyFile {
+    directory: DataDir,
+    path: PathBuf,
+    keys: BTreeMap<String, Vec<u8>>,
+    /// `None` unless the file has exactly `keys`, and ends after a whole write.
+    file: Option<File>,
+    /// Current size of the file in bytes.
+    length: u64,
+    /// Size after the last compaction in bytes.
+    compact: u64,
+}
+
+impl KeyFile {
+    /// Reads the file, and keeps a copy if it is damaged. A missing file has no keys. O(bytes).
+    pub(crate) fn read(directory: DataDir, path: PathBuf) -> Result<Self, StateError> {
+        match directory.access(&path, || read_keys(&path)) {
+            Ok(keys) => Ok(Self { directory, path, keys, file: None, length: 0, compact: 0 }),
+            Err(source) => Err(StateError::Io { path, source }),
+        }
+    }
+
+    pub(crate) fn path_in(directory: &Path) -> PathBuf {
+        directory.join(KEY_FILE)
+    }
+
+    pub(crate) fn keys(&self) -> &BTreeMap<String, Vec<u8>> {
+        &self.keys
+    }
+
+    /// Stores all changes or none. Returns the changes that undo them. O(changes), amortized.
+    pub(crate) fn write(&mut self, mut changes: Changes) -> Result<Changes, Failure> {
+        changes.retain(|key, value| self.keys.get(key) != value.as_ref());
+        let (directory, path) = (self.directory.clone(), self.path.clone());
+        // An agent that stores no keys has no file.
+        let is_unused = changes.is_empty() && self.keys.is_empty();
+        if is_unused && !directory.access(&path, || path.exists()) {
+            return Ok(changes);
+        }
+        let mut may_be_stored = false;
+        let written = directory.write(&path, || {
+            let file = self.take_file()?;
+            self.append(file, &encode(&changes)).inspect_err(|_| may_be_stored = !self.cut_off())
+        });
+        written.map_err(|error| Failure { error, may_be_stored })?;
+        Ok(self.apply(changes))
+    }
+
+    /// Takes back a write. After a failure, the next write does that.
+    pub(crate) fn undo(&mut self, undo: Changes) -> Result<(), Failure> {
+        self.write(undo.clone()).map(drop).map_err(|failure| {
+            self.apply(undo);
+            self.distrust();
+            Failure { may_be_stored: true, ..failure }
+        })
+    }
+
+    /// Makes the next write replace the whole file.
+    pub(crate) fn distrust(&mut self) {
+        self.file = None;
+    }
+
+    fn apply(&mut self, changes: Changes) -> Changes {
+        let apply = |(key, value): (String, _)| {
+            let former = match value {
+                Some(value) => self.keys.insert(key.clone(), value),
+                None => self.keys.remove(&key),
+            };
+            (key, former)
+        };
+        changes.into_iter().map(apply).collect()
+    }
+
+    /// Returns the file, compacted if it has grown too long, or if somebody else has changed it.
+    fn take_file(&mut self) -> io::Result<File> {
+        if let Some(file) = self.file.take()
+            && self.length <= 2 * self.compact + SLACK
+            && is_at_path(&file, &self.path)?
+            && file.metadata()?.len() == self.length
+        {
+            return Ok(file);
+        }
+        let mut bytes = HEADER.to_vec();
+        for (key, value) in &self.keys {
+            append_change(END, key, Some(value), &mut bytes);
+        }
+        file::replace(&self.path, &bytes, Readers::OwnerInPlace)?;
+        (self.length, self.compact) = (bytes.len() as u64, bytes.len() as u64);
+        File::options().write(true).open(&self.path)
+    }
+
+    fn append(&mut self, file: File, bytes: &[u8]) -> io::Result<()> {
+        let file = self.file.insert(file);
+        if !bytes.is_empty() {
+            file.seek(SeekFrom::Start(self.length))?;
+            file.write_all(bytes)?;
+            file.sync_data()?;
+            self.length += bytes.len() as u64;
+        }
+        Ok(())
+    }
+
+    /// Removes the bytes of a failed write, which needs no room on the disk. Returns false if that
+    /// fails too.
+    fn cut_off(&mut self) -> bool {
+        let cut = |file: &File| file.set_len(self.length).and_then(|()| file.sync_data()).is_ok();
+        self.file = self.file.take().filter(cut);
+        self.file.is_some()
+    }
+}
+
+fn encode(changes: &Changes) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for (at, (key, value)) in changes.iter().enumerate() {
+        let kind = if at + 1 == changes.len() { END } else { PART };
+        append_change(kind, key, value.as_ref(), &mut bytes);
+    }
+    bytes
+}
+
+fn append_change(kind: u8, key: &str, value: Option<&Vec<u8>>, out: &mut Vec<u8>) {
+    let body = ChangeBody { key: key.to_owned(), value: value.cloned() };
+    frame::append(kind, &frame::escape(&body.encode_to_vec()), out);
+}
+
+fn read_keys(path: &Path) -> io::Result<BTreeMap<String, Vec<u8>>> {
+    let bytes = match file::read(path, MAX_MEBIBYTES) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
+        bytes => bytes?,
+    };
+    let (mut keys, mut unfinished) = (BTreeMap::new(), Vec::new());
+    let damage = frame::scan(&bytes, |kind, payload| {
+        if matches!(kind, PART | END) {
+            unfinished.extend(ChangeBody::decode(&frame::unescape(payload)[..]));
+        }
+        if kind == END {
+            for ChangeBody { key, value } in unfinished.drain(..) {
+                match value {
+                    Some(value) => keys.insert(key, value),
+                    None => keys.remove(&key),
+                };
+            }
+        }
+    });
+    if !bytes.starts_with(HEADER) || !damage.stretches.is_empty() {
+        let copy = path.with_extension("damaged");
+        file::replace(&copy, &bytes, Readers::Owner)?;
+        tracing::warn!(
+            "{path:?} is damaged, so stored keys may be missing or outdated: check them with \
+             `swim kv list`; a copy of the file is in {copy:?}"
+        );
+    } else if damage.torn > 0 || !unfinished.is_empty() {
+        tracing::warn!("{path:?}: an unfinished write of keys at its end was cut off");
+    }
+    Ok(keys)
+}
+
+#[cfg(test)]
+mod tests;

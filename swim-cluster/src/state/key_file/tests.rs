@@ -1,0 +1,101 @@
+//! Tests with torn, damaged and failed writes.
+
+use std::fs;
+
+use super::*;
+
+fn open(place: &Path) -> KeyFile {
+    KeyFile::read(DataDir::default(), KeyFile::path_in(place)).unwrap()
+}
+
+/// An empty value stands for a removal.
+fn changes(pairs: &[(&str, &[u8])]) -> Changes {
+    let value = |value: &[u8]| (!value.is_empty()).then(|| value.to_vec());
+    pairs.iter().map(|(key, it)| ((*key).to_owned(), value(it))).collect()
+}
+
+#[test]
+fn torn_write_is_lost_as_a_whole() {
+    let place = tempfile::tempdir().unwrap();
+    let mut file = open(place.path());
+    file.write(changes(&[("kept", b"1"), ("removed", b"2")])).unwrap();
+    let (before, confirmed) = (file.keys.clone(), file.length as usize);
+    // The frames in this value must not count when the frame around them is torn.
+    let forged = [encode(&changes(&[("forged", b"3")])), (0..=255).collect()].concat();
+    file.write(changes(&[("new", b"4"), ("removed", b""), ("value", &forged)])).unwrap();
+    assert_eq!(open(place.path()).keys, file.keys);
+    let whole = fs::read(&file.path).unwrap();
+    for end in confirmed..whole.len() {
+        fs::write(&file.path, &whole[..end]).unwrap();
+        assert_eq!(open(place.path()).keys, before, "cut at {end}");
+    }
+    assert!(!place.path().join("kv.damaged").exists());
+    open(place.path()).write(changes(&[("later", b"5")])).unwrap();
+    assert_eq!(Vec::from_iter(open(place.path()).keys.into_keys()), ["kept", "later", "removed"]);
+}
+
+#[test]
+fn damage_costs_one_key_and_is_kept() {
+    let place = tempfile::tempdir().unwrap();
+    let mut file = open(place.path());
+    file.write(changes(&[("a", b"1"), ("b", b"2")])).unwrap();
+    let end = file.length as usize;
+    file.write(changes(&[("c", b"3")])).unwrap();
+    let whole = fs::read(&file.path).unwrap();
+    for at in 0..end {
+        let mut bytes = whole.clone();
+        bytes[at] ^= 1;
+        fs::write(&file.path, &bytes).unwrap();
+        assert_eq!(open(place.path()).keys.len(), if at < HEADER.len() { 3 } else { 2 }, "{at}");
+        assert_eq!(fs::read(place.path().join("kv.damaged")).unwrap(), bytes);
+    }
+}
+
+#[test]
+fn write_takes_disk_in_proportion_to_itself() {
+    let place = tempfile::tempdir().unwrap();
+    let mut file = open(place.path());
+    file.write((0..10_000).map(|key| (key.to_string(), Some(vec![1; 20]))).collect()).unwrap();
+    let (mut written, mut longest) = (0, 0);
+    for round in 0..50 {
+        let before = file.length;
+        file.write(changes(&[("large", &[round; 50_000])])).unwrap();
+        written += file.length.checked_sub(before).unwrap_or(file.length);
+        longest = longest.max(file.length);
+    }
+    assert!(written < 2 * 50 * 50_000 && longest < 3 * file.compact, "{written} {longest}");
+    file.write(changes(&[("large", b"")])).unwrap();
+    let before = file.length;
+    file.write(changes(&[("7", b"x"), ("8", &[1; 20]), ("absent", b"")])).unwrap();
+    assert_eq!(file.length - before, 16);
+    assert_eq!(open(place.path()).keys, file.keys);
+}
+
+#[test]
+fn failed_and_undone_writes_change_nothing() {
+    let place = tempfile::tempdir().unwrap();
+    let mut file = open(place.path());
+    file.write(Changes::new()).unwrap();
+    assert!(!file.path.exists());
+    file.write(changes(&[("a", b"1")])).unwrap();
+    let (before, obstacle) = (file.keys.clone(), place.path().join("kv.state.new"));
+    let undo = file.write(changes(&[("a", b""), ("b", b"2")])).unwrap();
+    // A directory in place of the new file stops even root.
+    fs::create_dir(&obstacle).unwrap();
+    file.distrust();
+    assert!(!file.write(changes(&[("c", b"3")])).unwrap_err().may_be_stored);
+    assert!(file.undo(undo).unwrap_err().may_be_stored);
+    fs::remove_dir(obstacle).unwrap();
+    file.write(Changes::new()).unwrap();
+    assert_eq!((&open(place.path()).keys, &file.keys), (&before, &before));
+}
+
+#[test]
+fn format_of_the_file_stays() {
+    let place = tempfile::tempdir().unwrap();
+    let mut file = open(place.path());
+    file.write(changes(&[("a", b"1")])).unwrap();
+    file.write(changes(&[("a", b""), ("b", b"\xf5\xf6")])).unwrap();
+    let golden = b"SWIMKV\x00\x01\xf5\x02\x06\x00\x00\x00\xbf\xa4\xf3v\x0a\x01a\x12\x01\x31\xf5\x01\x03\x00\x00\x00\x33\x20Y\xb6\x0a\x01a\xf5\x02\x09\x00\x00\x00h\xaf\xdfP\x0a\x01b\x12\x02\xf6\x00\xf6\x01";
+    assert_eq!(fs::read(&file.path).unwrap(), golden);
+}
