@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
-use std::sync::Arc;
 use std::time::Duration;
 
+use crate::entries::{ChangeRef, Entries, Entry};
 use crate::limits::{Limits, MAX_KEY, MAX_VALUE, WriteError};
 use swim_node::internal::pairs;
 
@@ -15,41 +15,9 @@ const MIN_SIZE: usize = 32;
 /// The prefix of the keys that belong to this project, such as those of services.
 const RESERVED: &str = "swim.";
 
-/// A key with its new value, or with `None` if it is removed.
-pub(crate) type ChangeRef<'a> = (&'a str, Option<&'a [u8]>);
-
-/// The length of a key in one byte, the key and the value, in one allocation.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry(Arc<[u8]>);
-
-impl Entry {
-    fn new(key: &str, value: &[u8]) -> Self {
-        Self([&[key.len() as u8], key.as_bytes(), value].concat().into())
-    }
-
-    fn key_bytes(&self) -> &[u8] {
-        let key_len = usize::from(self.0[0]);
-        &self.0[1..=key_len]
-    }
-
-    /// Returns the key.
-    pub fn key(&self) -> &str {
-        str::from_utf8(self.key_bytes()).expect("it was made from text")
-    }
-
-    /// Returns the value.
-    pub fn value(&self) -> &[u8] {
-        &self.0[1 + self.key_bytes().len()..]
-    }
-
-    /// Returns true if both are clones of one entry. It reads neither.
-    pub fn has_memory_of(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
-    }
-
-    fn size(&self) -> usize {
-        (self.0.len() - 1).max(MIN_SIZE)
-    }
+/// Returns the bytes that a key with this value counts towards the limits.
+fn size_of_entry(key: &str, value: &[u8]) -> usize {
+    (key.len() + value.len()).max(MIN_SIZE)
 }
 
 /// The keys and values of one member, at one version. It never changes, and is cheap to clone.
@@ -62,8 +30,7 @@ impl Entry {
 /// ```
 #[derive(Clone, Default)]
 pub struct Snapshot {
-    /// Sorted by key.
-    entries: Arc<[Entry]>,
+    entries: Entries,
     version: u64,
     size: u32,
     pub(crate) is_stale: bool,
@@ -72,8 +39,7 @@ pub struct Snapshot {
 impl Snapshot {
     /// Returns the value of a key.
     pub fn get(&self, key: &str) -> Option<&[u8]> {
-        let found = self.entries.binary_search_by(|entry| entry.key_bytes().cmp(key.as_bytes()));
-        Some(self.entries[found.ok()?].value())
+        self.entries.find(key.as_bytes()).map(Entry::value)
     }
 
     /// Returns the keys that begin with `prefix` and their values, sorted by key.
@@ -81,7 +47,7 @@ impl Snapshot {
         &'a self,
         prefix: &str,
     ) -> impl Iterator<Item = (&'a str, &'a [u8])> + use<'a> {
-        self.range(prefix).iter().map(|entry| (entry.key(), entry.value()))
+        self.entries.range(self.positions(prefix)).map(|entry| (entry.key(), entry.value()))
     }
 
     /// Returns all keys and values, sorted by key.
@@ -107,7 +73,7 @@ impl Snapshot {
 
     /// Returns true if there is no key.
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.len() == 0
     }
 
     /// Returns the bytes that count towards the [limits](crate::Limits).
@@ -118,19 +84,17 @@ impl Snapshot {
     /// Like [`prefix`](Self::prefix), but does not borrow the snapshot.
     #[doc(hidden)]
     pub fn entries(&self, prefix: &str) -> impl ExactSizeIterator<Item = Entry> + use<> {
-        let entries = Arc::clone(&self.entries);
-        self.positions(prefix).map(move |at| entries[at].clone())
-    }
-
-    fn range(&self, prefix: &str) -> &[Entry] {
-        &self.entries[self.positions(prefix)]
+        let entries = self.entries.clone();
+        self.positions(prefix).map(move |at| entries.at(at).clone())
     }
 
     fn positions(&self, prefix: &str) -> Range<usize> {
+        if prefix.is_empty() {
+            return 0..self.len();
+        }
         let prefix = prefix.as_bytes();
-        let start = self.entries.partition_point(|it| it.key_bytes() < prefix);
-        let count = self.entries[start..].partition_point(|it| it.key_bytes().starts_with(prefix));
-        start..start + count
+        let start = self.entries.partition_point(|key| key < prefix);
+        start..self.entries.partition_point(|key| key < prefix || key.starts_with(prefix))
     }
 
     /// Returns the same keys with this result of [`is_stale`](Self::is_stale), for a test.
@@ -147,36 +111,22 @@ impl Snapshot {
 
     /// Returns the size after changes of different keys. O(changes * log keys).
     pub(crate) fn size_after(&self, changes: &[ChangeRef<'_>]) -> usize {
-        let size = |key: &str, value: Option<&[u8]>| {
-            value.map_or(0, |value| (key.len() + value.len()).max(MIN_SIZE))
-        };
+        let size =
+            |key: &str, value: Option<&[u8]>| value.map_or(0, |value| size_of_entry(key, value));
         let change =
             |sum, &(key, value): &ChangeRef<'_>| sum + size(key, value) - size(key, self.get(key));
         changes.iter().fold(self.size(), change)
     }
 
-    /// Returns the map after changes that are sorted by key. O(keys).
+    /// Returns the map after changes that are sorted by key. It shares most memory with this one.
     pub(crate) fn apply(&self, changes: &[ChangeRef<'_>], version: u64) -> Self {
         debug_assert!(changes.is_sorted_by(|(key, _), (next, _)| key < next));
-        let mut entries = Vec::with_capacity(self.len() + changes.len());
-        let mut rest = &self.entries[..];
-        for (key, value) in changes {
-            let (before, after) =
-                rest.split_at(rest.partition_point(|it| it.key_bytes() < key.as_bytes()));
-            entries.extend_from_slice(before);
-            let is_replaced = after.first().is_some_and(|it| it.key_bytes() == key.as_bytes());
-            rest = if is_replaced { &after[1..] } else { after };
-            entries.extend(value.map(|value| Entry::new(key, value)));
-        }
-        entries.extend_from_slice(rest);
-        let size = entries.iter().map(Entry::size).sum::<usize>();
-        debug_assert_eq!(size, self.size_after(changes));
-        let size = size.try_into().unwrap_or(u32::MAX);
-        Self { entries: entries.into(), version, size, is_stale: false }
+        let size = self.size_after(changes).try_into().unwrap_or(u32::MAX);
+        Self { entries: self.entries.apply(changes), version, size, is_stale: false }
     }
 
     pub(crate) fn has_memory_of(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.entries, &other.entries)
+        self.entries.has_memory_of(&other.entries)
     }
 
     /// Returns the old and the new entry of each key with this prefix that was written since
@@ -187,7 +137,12 @@ impl Snapshot {
         older: &'a Self,
         prefix: &str,
     ) -> impl Iterator<Item = (Option<&'a Entry>, Option<&'a Entry>)> + use<'a> {
-        let (old, new) = (older.range(prefix).iter(), self.range(prefix).iter());
+        let (front, back) = self.entries.shared_ends(&older.entries);
+        let unshared = |snapshot: &'a Self| {
+            let Range { start, end } = snapshot.positions(prefix);
+            snapshot.entries.range(start.max(front)..end.min(snapshot.len() - back))
+        };
+        let (old, new) = (unshared(older), unshared(self));
         pairs(old, new, |old, new| old.key_bytes().cmp(new.key_bytes()))
             .filter(|pair| !matches!(pair, (Some(old), Some(new)) if old.has_memory_of(new)))
     }
@@ -222,7 +177,7 @@ impl<K: Into<String>, V: AsRef<[u8]>> FromIterator<(K, V)> for Snapshot {
 /// Snapshots are equal if their keys and values are.
 impl PartialEq for Snapshot {
     fn eq(&self, other: &Self) -> bool {
-        self.entries == other.entries
+        self.has_memory_of(other) || self.len() == other.len() && self.iter().eq(other.iter())
     }
 }
 
@@ -359,7 +314,7 @@ impl Limits {
         let mut size = 0;
         for (key, value) in entries {
             check((&key, Some(&value)))?;
-            size += Entry::new(&key, &value).size();
+            size += size_of_entry(&key, &value);
         }
         if size > self.member {
             return Err(WriteError::MemberLimit { size, limit: self.member });
@@ -373,7 +328,45 @@ impl Limits {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 16, ..ProptestConfig::default() })]
+
+        /// Each step sets or removes a run of keys, so chunks split and merge.
+        #[test]
+        fn large_snapshot_agrees_with_a_plain_map(
+            steps in prop::collection::vec((0..1_500_usize, prop_oneof![1..3_usize, 1..900_usize], 0..60_usize), 30),
+        ) {
+            let (mut snapshot, mut map) = (Snapshot::default(), BTreeMap::new());
+            for (first, count, len) in steps {
+                let (mut batch, before) = (Batch::default(), map.clone());
+                for key in (first..first + count).map(|key| format!("{key:04}")) {
+                    let value = (len % 3 > 0).then(|| vec![7; len]);
+                    batch.change(key.clone(), value.clone());
+                    match value {
+                        Some(value) => map.insert(key, value),
+                        None => map.remove(&key),
+                    };
+                }
+                let next = snapshot.apply(&batch.effect_on(&snapshot).unwrap(), 1);
+                prop_assert_eq!(next.size(), map.iter().map(|(key, it)| size_of_entry(key, it)).sum());
+                prop_assert!(map.iter().all(|(key, value)| next.get(key) == Some(value)));
+                for prefix in ["", "0", "07", "1499", "9"] {
+                    let of_map = || map.iter().filter(|(key, _)| key.starts_with(prefix));
+                    prop_assert!(next.prefix(prefix).eq(of_map().map(|(key, it)| (&**key, &**it))));
+                    let owned = next.entries(prefix).map(|it| it.key().to_owned());
+                    prop_assert!(owned.eq(of_map().map(|(key, _)| key.clone())));
+                    let is_changed = |key: &&str| key.starts_with(prefix) && before.get(*key) != map.get(*key);
+                    let changes = next.changes_since(&snapshot, prefix);
+                    prop_assert!(changes.iter().map(Change::key).eq(batch.keys().filter(is_changed)));
+                }
+                snapshot = next;
+            }
+        }
+    }
 
     #[test]
     fn filled_snapshot_is_sorted_without_duplicates() {
