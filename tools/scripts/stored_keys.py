@@ -60,7 +60,7 @@ def measure(lab: Lab, keys: int, clients: int, writes: int, is_stored: bool) -> 
         values = {f"shard/{it * 7919 % keys}": f"{it:064}" for it in numbers}
         return {"set": values, "ephemeral": not is_stored}
 
-    write(agent.http, [body(range(keys))])
+    write(agent.http, [body(range(keys)[it : it + 1_000]) for it in range(0, keys, 1_000)])
     bodies = [body(range(it, it + 1)) for it in range(keys, keys + writes)]
     shares = [bodies[client::clients] for client in range(clients)]
     cpu, disk, start = agent.process.usage().cpu_seconds, disk_bytes(agent), time.perf_counter()

@@ -40,6 +40,8 @@ impl Agent {
             format!("--dns-listen={dns}"),
             format!("--consul-listen={consul}"),
         ]);
+        // A key among the further flags must not bring a directory in the user's home.
+        command.env("SWIM_EPHEMERAL", "true");
         command.args((arguments.zones > 0).then_some("--meta=zone=eu-central-0"));
         let directory = std::env::temp_dir().join(format!("swim-pool-{}", std::process::id()));
         if has_data_dir {
