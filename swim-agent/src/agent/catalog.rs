@@ -129,10 +129,11 @@ impl Services {
         let (own, data_dir) = (node.clone(), settings.data_dir.clone());
         let (services, publishes) = (settings.services.clone(), settings.publish_check_output);
         let started = runtime.spawn(boxed(async move {
-            if publishes {
-                Catalog::start_before(&own, data_dir.as_deref(), &services).await
-            } else {
-                Catalog::start_with_local_output(&own, data_dir.as_deref(), &services).await
+            let data_dir = data_dir.as_deref();
+            match publishes {
+                None => Catalog::start_before(&own, data_dir, &services).await,
+                Some(true) => Catalog::start_with_shared_output(&own, data_dir, &services).await,
+                Some(false) => Catalog::start_with_local_output(&own, data_dir, &services).await,
             }
         }));
         let catalog = started.await.map_err(|error| failed(error.into()))?;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::local::checks::{Check, Plan, Verdict};
+use crate::local::checks::{Check, Plan, Verdict, own_words};
 use crate::local::storage::{Report, Reports, is_position, report_keys};
 use crate::service::Service;
 use crate::status::Status;
@@ -19,7 +19,7 @@ pub(super) fn reports_for(service: &Service, reports: &Reports) -> Vec<(Plan, Op
     for (plan, own) in plans.iter().zip(&mut own).filter(|(_, own)| own.is_none()) {
         *own = take_by_target(&mut stored, plan);
     }
-    let failure = stored.values().find_map(Report::to_failure);
+    let failure = stored.values().find_map(failure_to_pass_on);
     // The key of a TTL check without an ID is only its position, which an edit may have changed.
     let mut by_position = stored.iter().filter(|(key, _)| is_position(key));
     let moved_failure = by_position.find_map(|(_, report)| report.to_failure());
@@ -43,6 +43,15 @@ pub(super) fn reports_for(service: &Service, reports: &Reports) -> Vec<(Plan, Op
     };
     let chosen = Vec::from_iter(plans.iter().zip(own).map(choose));
     plans.into_iter().zip(chosen).collect()
+}
+
+/// The next check may be a TTL check, whose output is published. So it gets no foreign text.
+fn failure_to_pass_on(report: &Report) -> Option<Report> {
+    let mut failure = report.to_failure()?;
+    if failure.ttl.is_none() {
+        failure.output = own_words(&failure.output).unwrap_or_default().into();
+    }
+    Some(failure)
 }
 
 /// Takes the report of a check whose key has changed with a setting, although it tests the same. Of

@@ -13,6 +13,7 @@ mod failure;
 mod grpc;
 mod http;
 mod lookups;
+mod own_words;
 mod parse;
 mod plan;
 mod probe;
@@ -33,10 +34,11 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::status::Status;
 pub use authorities::tls_client;
-pub(crate) use capacity::Capacity;
+pub(crate) use capacity::{Capacity, PublishedOutput};
 #[cfg(test)]
 pub(crate) use failure::Failure;
 pub(crate) use lookups::{Lookups, Name as Lookup};
+pub(crate) use own_words::own_words;
 pub use parse::Mistake;
 pub(crate) use plan::{Plan, Timing};
 use probe::Probe;
