@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::EventStream;
+use swim_util::right::Grant;
 use tokio::sync::watch;
 
 use crate::time::millis;
@@ -33,6 +34,13 @@ pub struct ServiceEventBody {
     pub time: String,
     /// Milliseconds since `time`.
     pub age_ms: u64,
+}
+
+impl ServiceEventBody {
+    pub(crate) fn shown_to(mut self, grant: Grant) -> Self {
+        self.reason = self.reason.map(|it| grant.shown_reason(&self.status, &it).to_owned());
+        self
+    }
 }
 
 /// The stored events, the oldest first.
@@ -83,6 +91,7 @@ impl ServiceEvents {
     pub(crate) async fn record(self, node: swim_cluster::Node, catalog: swim_catalog::Catalog) {
         use swim_catalog::InfoChange;
         use swim_cluster::MemberState;
+        use swim_util::right::MEMBER_IS_DEAD;
 
         let mut watch = catalog.watch().without_join();
         loop {
@@ -96,7 +105,7 @@ impl ServiceEvents {
                 member.is_some_and(|it| it.state() == MemberState::Dead)
             };
             let (status, reason) = match old_status {
-                _ if is_gone && is_dead() => ("critical", Some("its member is dead".to_owned())),
+                _ if is_gone && is_dead() => ("critical", Some(MEMBER_IS_DEAD.to_owned())),
                 _ if is_gone => ("gone", None),
                 Some(old) if old == instance.status => continue,
                 _ => (instance.status.as_str(), instance.reason),

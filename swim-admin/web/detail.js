@@ -79,7 +79,8 @@ export class Detail {
       parts = member === null ? [absentNotice(missing)]
         : [memberFacts(member), metadataSection(member)];
       if (instances.length > 0) parts.splice(1, 0, servicesSection(instances));
-      if (keys.entries.length > 0) parts.push(keysSection(keys));
+      if (keys.refusal) parts.push(refusedKeysSection(keys.refusal));
+      else if (keys.entries.length > 0) parts.push(keysSection(keys));
       const entries = [...changes, ...history].sort((a, b) => Date.parse(b.time) - Date.parse(a.time));
       parts.push(historySection(entries, name === details.agent));
     } catch (error) {
@@ -156,15 +157,20 @@ function servicesSection(instances) {
 
 /**
  * Returns the first keys of a member, without those in which its agent publishes services. A
- * program that embeds the page may have no keys at all.
+ * program that embeds the page may have no keys at all, and another user of the host gets none.
  */
 async function loadKeys(name) {
   try {
     return await getJson(`/v1/kv?member=${encodeURIComponent(name)}&reserved=false&limit=${MAX_KEYS}`);
   } catch (error) {
     if (error instanceof ErrorResponse && error.status === 404) return { entries: [], total: 0 };
+    if (error instanceof ErrorResponse && error.status === 403) return { refusal: error.message };
     throw error;
   }
+}
+
+function refusedKeysSection(why) {
+  return el('section', {}, el('h3', {}, 'Keys and values'), el('p', { class: 'muted' }, printable(`Left out: ${why}.`)));
 }
 
 function keysSection({ entries, total }) {

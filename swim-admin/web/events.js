@@ -79,7 +79,8 @@ export function describeServiceEvent({ service, id, member, old_status: old, sta
 }
 
 function describeUserEvent(event) {
-  const payload = event.payload ?? (event.payload_base64 && `base64 ${event.payload_base64}`) ?? '';
+  const payload = event.payload_left_out ? '(payload left out)'
+    : event.payload ?? (event.payload_base64 && `base64 ${event.payload_base64}`) ?? '';
   const shortened = payload.length > MAX_PAYLOAD_LENGTH ? `${payload.slice(0, MAX_PAYLOAD_LENGTH)}…` : payload;
   const kind = event.type === 'user' ? 'event ' : 'query ';
   const parts = [kind, nameElement(event.name), ' from ', nameElement(event.origin)];

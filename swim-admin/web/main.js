@@ -110,6 +110,7 @@ function showInfo() {
   setText(byId('self'), printable(info.name));
   const uptime = format.age(info.uptime_ms).replace(' ', '\u00a0');
   setText(byId('self-facts'), `at ${info.address}, version ${info.version}, up\u00a0${uptime}`);
+  byId('restricted').hidden = !info.restricted;
   showTitle();
   showClusterState();
   const box = byId('facts');

@@ -8,30 +8,21 @@
 //! needs two unanswered probes of the full window, and these are up to two minutes apart.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use rustix::net::{
-    AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with,
-    sockopt,
-};
+use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
+
+use super::sock_diag::SockDiag;
 
 /// Time without an acknowledgement after which a client counts as gone.
 const MAX_SILENCE_MS: u32 = 60_000;
 /// Least time between two checks. Short connections have none.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-
-/// Sizes of `nlmsghdr`, `inet_diag_req_v2` and `inet_diag_msg`; see sock_diag(7).
-const HEADER_LEN: usize = 16;
-const REQUEST_LEN: usize = 56;
-const ANSWER_LEN: usize = 72;
-const SOCK_DIAG_BY_FAMILY: u16 = 20;
-const INET_DIAG_INFO: u16 = 2;
 
 /// A connection whose writes fail when its client is gone.
 pub(super) struct CheckedStream {
@@ -79,61 +70,15 @@ impl TcpState {
         self.last_ack_ms >= MAX_SILENCE_MS && (self.retransmits > 1 || self.probes > 1)
     }
 
-    fn parse(answer: &[u8]) -> Option<Self> {
-        let number =
-            |bytes: &[u8], at: usize| Some(u16::from_ne_bytes(*bytes.get(at..)?.first_chunk()?));
-        if number(answer, 4)? != SOCK_DIAG_BY_FAMILY {
-            return None;
-        }
-        // Each attribute begins with its length and its type.
-        let mut attributes = answer.get(HEADER_LEN + ANSWER_LEN..)?;
-        while number(attributes, 2)? != INET_DIAG_INFO {
-            let len = usize::from(number(attributes, 0)?).max(4);
-            attributes = attributes.get(len.next_multiple_of(4)..)?;
-        }
-        let info = attributes.get(4..)?;
+    fn parse(info: &[u8]) -> Option<Self> {
         let last_ack_ms = u32::from_ne_bytes(*info.get(56..)?.first_chunk()?);
         Some(Self { retransmits: info[2], probes: info[3], last_ack_ms })
     }
 }
 
-/// The kernel answers within the call, so this does not block.
 fn ask_kernel(stream: &TcpStream) -> io::Result<TcpState> {
-    let (domain, flags) = (AddressFamily::NETLINK, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK);
-    let socket = socket_with(domain, SocketType::DGRAM, flags, Some(netlink::SOCK_DIAG))?;
-    send(&socket, &request(stream.local_addr()?, stream.peer_addr()?), SendFlags::empty())?;
-    let mut answer = [0; 1_024];
-    let (len, _) = recv(&socket, &mut answer, RecvFlags::empty())?;
-    TcpState::parse(&answer[..len]).ok_or_else(|| io::ErrorKind::Unsupported.into())
-}
-
-fn request(local: SocketAddr, peer: SocketAddr) -> Vec<u8> {
-    const NLM_F_REQUEST: u16 = 1;
-    const IPPROTO_TCP: u8 = 6;
-    let family = if local.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
-    let octets = |address: SocketAddr| match address.ip() {
-        IpAddr::V4(ip) => (u128::from(ip.to_bits()) << 96).to_be_bytes(),
-        IpAddr::V6(ip) => ip.octets(),
-    };
-    let interface = if let SocketAddr::V6(peer) = peer { peer.scope_id() } else { 0 };
-    [
-        &((HEADER_LEN + REQUEST_LEN) as u32).to_ne_bytes()[..],
-        &SOCK_DIAG_BY_FAMILY.to_ne_bytes(),
-        &NLM_F_REQUEST.to_ne_bytes(),
-        // The sequence number and the sender.
-        &[0; 8],
-        &[family.as_raw() as u8, IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 0],
-        // All states.
-        &[0xff; 4],
-        &local.port().to_be_bytes(),
-        &peer.port().to_be_bytes(),
-        &octets(local),
-        &octets(peer),
-        &interface.to_ne_bytes(),
-        // Any cookie.
-        &[0xff; 8],
-    ]
-    .concat()
+    let socket = SockDiag::open()?.find(stream.local_addr()?, stream.peer_addr()?)?;
+    socket.tcp_info().and_then(TcpState::parse).ok_or_else(|| io::ErrorKind::Unsupported.into())
 }
 
 impl AsyncRead for CheckedStream {
@@ -184,6 +129,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::http::sock_diag;
 
     #[test]
     fn only_unanswered_packets_show_a_vanished_client() {
@@ -200,17 +146,14 @@ mod tests {
 
     #[tokio::test]
     async fn kernel_reports_the_age_of_the_last_ack() {
+        if !sock_diag::is_available() {
+            return;
+        }
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let _client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (stream, _) = listener.accept().await.unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;
-        let Ok(state) = ask_kernel(&stream) else {
-            // The test harness would hide the output of `eprintln!`.
-            let test = std::thread::current();
-            let line = format!("SKIPPED: {}: there is no sock_diag\n", test.name().unwrap());
-            io::Write::write_all(&mut io::stderr(), line.as_bytes()).unwrap();
-            return assert_ne!(std::env::var("SWIM_REQUIRE").as_deref(), Ok("1"));
-        };
+        let state = ask_kernel(&stream).unwrap();
         assert!(state.last_ack_ms >= 30 && !state.has_vanished(), "{state:?}");
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::SystemTime;
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{Response, sse};
@@ -13,6 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use swim_cluster::{EventItem, EventStream, MemberEvent, UserEvent};
+use swim_util::right::Grant;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::body::Parameters;
@@ -55,6 +57,20 @@ pub enum StreamBody {
     Missed(MissedBody),
 }
 
+impl StreamBody {
+    fn shown_to(self, grant: Grant) -> Self {
+        match self {
+            Self::User(mut event) if grant.is_restricted() => {
+                let payload = std::mem::take(&mut event.payload);
+                event.payload_left_out = payload.payload.as_deref() != Some("");
+                Self::User(event)
+            }
+            Self::Service(event) => Self::Service(Box::new(event.shown_to(grant))),
+            Self::User(_) | Self::Event(_) | Self::Missed(_) => self,
+        }
+    }
+}
+
 /// An event of a member.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "MemberEvent")]
@@ -95,6 +111,9 @@ pub struct UserEventBody {
     pub name: String,
     #[serde(flatten)]
     pub payload: PayloadBody,
+    /// Whether it has a payload that this client may not read. See `restricted` in `/v1/info`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub payload_left_out: bool,
     /// Name of the member that sent it.
     pub origin: String,
     /// Lamport time at the sender, as a decimal number.
@@ -134,6 +153,7 @@ pub(super) fn too_many_streams() -> String {
 /// reconnects gets the events since the last one that it has received.
 pub(crate) async fn events(
     State(admin): Shared,
+    Extension(grant): Extension<Grant>,
     headers: HeaderMap,
     Parameters(EventsQuery { backlog, services }): Parameters<EventsQuery>,
 ) -> Result<Response, ApiError> {
@@ -157,8 +177,16 @@ pub(crate) async fn events(
         ),
     };
     let position = events.position();
-    let mut reader =
-        EventReader { events, pending: None, position, services, run, admin, _permit: permit };
+    let mut reader = EventReader {
+        events,
+        pending: None,
+        position,
+        services,
+        run,
+        grant,
+        admin,
+        _permit: permit,
+    };
     if last_id.is_none() {
         reader.limit_backlog(backlog as u64);
     }
@@ -202,6 +230,7 @@ struct EventReader {
     position: u64,
     services: Option<ServiceReader>,
     run: u128,
+    grant: Grant,
     admin: Arc<Admin>,
     _permit: OwnedSemaphorePermit,
 }
@@ -266,7 +295,7 @@ fn time_of(item: &EventItem) -> SystemTime {
 }
 
 async fn next_event(mut reader: EventReader) -> Option<(sse::Event, EventReader)> {
-    let body = reader.next().await?;
+    let body = reader.next().await?.shown_to(reader.grant);
     if let StreamBody::Missed(MissedBody { missed, .. }) = &body {
         reader.admin.reader_events_dropped.fetch_add(*missed, Relaxed);
     }
@@ -294,6 +323,7 @@ fn user_event_body(kind: &str, event: UserEvent) -> UserEventBody {
         kind: kind.to_owned(),
         name: event.name,
         payload: PayloadBody::new(event.payload),
+        payload_left_out: false,
         origin: event.origin,
         ltime: event.ltime.to_string(),
         time: rfc3339(event.time),

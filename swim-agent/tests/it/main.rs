@@ -41,6 +41,7 @@ mod kv;
 mod limits;
 #[cfg(feature = "catalog")]
 mod listeners;
+mod local_users;
 mod metrics;
 mod odd_names;
 mod openapi;

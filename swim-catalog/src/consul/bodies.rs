@@ -12,6 +12,7 @@ use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 use swim_cluster::{MemberState, MemberView, Members};
 use swim_util::json::JsonText;
+use swim_util::right::Grant;
 
 use crate::instance::InstanceInfo;
 use crate::service::MAINTENANCE_CHECK;
@@ -157,6 +158,8 @@ pub(super) struct View {
     pub(super) required_metadata: Arc<[(String, String)]>,
     /// Without it, names are in lower case, on which the clients of a read-only API may rely.
     pub(super) keeps_spelling: bool,
+    /// Decides which reasons the rows have, and so also which ones a filter can test.
+    pub(super) grant: Grant,
 }
 
 impl View {
@@ -258,6 +261,7 @@ impl View {
         let id = [COMBINED_CHECK, &it.id].concat().into();
         // Traefik reads the instances again only when one of these rows changes.
         let notes = it.location.to_string().into();
-        CheckRow { id, name, notes, status: status(it.status), output: reason, ..row }
+        let output = self.grant.shown_reason(it.status.as_str(), reason);
+        CheckRow { id, name, notes, status: status(it.status), output, ..row }
     }
 }

@@ -18,6 +18,9 @@ const MAX_BYTES: usize = 16 << 20;
 /// above the limit would lose each row before the next answer needs it.
 const CLEARING_PAUSE: Duration = Duration::from_secs(60);
 
+/// The address of a listing's value, and whether the row is for restricted clients.
+type Key = (usize, bool);
+
 /// A text, and all that it was made from.
 struct Row {
     listing: Listing,
@@ -34,14 +37,13 @@ impl Row {
 
 #[derive(Default)]
 struct Kept {
-    /// By the address of the listing's value.
-    rows: HashMap<usize, Row>,
+    rows: HashMap<Key, Row>,
     bytes: usize,
     last_clearing: Option<Instant>,
 }
 
 impl Kept {
-    fn insert(&mut self, key: usize, row: Row) {
+    fn insert(&mut self, key: Key, row: Row) {
         self.bytes -= self.rows.remove(&key).map_or(0, |outdated| outdated.size());
         if self.bytes + row.size() > MAX_BYTES {
             if self.last_clearing.is_some_and(|at| at.elapsed() < CLEARING_PAUSE) {
@@ -62,7 +64,8 @@ impl HealthRows {
     /// Returns the same as [`View::health_entry`].
     pub(super) fn get(&self, view: &View, listing: Listing) -> Vec<u8> {
         let kept = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (key, metadata_version) = (listing.value().as_ptr().addr(), view.metadata_version);
+        let key = (listing.value().as_ptr().addr(), view.grant.is_restricted());
+        let metadata_version = view.metadata_version;
         if let Some(row) = kept().rows.get(&key)
             && row.listing.is_clone_of(&listing)
             && row.metadata_version == metadata_version
@@ -96,12 +99,12 @@ mod tests {
         let row = || Row { listing: listing.clone(), metadata_version: 0, text: text() };
         let mut kept = Kept::default();
         for key in (0..10).chain([3]) {
-            kept.insert(key, row());
+            kept.insert((key, false), row());
             assert!(kept.bytes <= MAX_BYTES && kept.bytes == kept.rows.len() * row().size());
         }
-        assert!((3..6).all(|key| kept.rows.contains_key(&key)));
+        assert!((3..6).all(|key| kept.rows.contains_key(&(key, false))));
         tokio::time::advance(CLEARING_PAUSE).await;
-        kept.insert(10, row());
-        assert_eq!(Vec::from_iter(kept.rows.into_keys()), [10]);
+        kept.insert((10, false), row());
+        assert_eq!(Vec::from_iter(kept.rows.into_keys()), [(10, false)]);
     }
 }

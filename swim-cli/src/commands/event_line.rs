@@ -50,7 +50,11 @@ impl EventLine {
             StreamBody::Event(it) => member_line(&it),
             StreamBody::User(it) => {
                 let (name, origin) = (printable(&it.name), printable(&it.origin));
-                let details = format!("{name}  by {origin}: {}", shortened_payload(&it.payload));
+                let payload = match it.payload_left_out {
+                    true => "(payload left out: use sudo)".to_owned(),
+                    false => shortened_payload(&it.payload),
+                };
+                let details = format!("{name}  by {origin}: {payload}");
                 Self::new(Some(&it.time), &it.kind, details.trim_end().to_owned())
             }
             StreamBody::Service(it) => {

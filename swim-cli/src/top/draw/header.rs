@@ -7,6 +7,7 @@ use ratatui::text::{Line, Span};
 use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::info::problems::{self, Severity};
 
+use crate::commands::info::LEFT_OUT;
 use crate::output::{self, printable};
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::state::TopState;
@@ -40,6 +41,9 @@ pub(super) fn header_lines(
     lines.push(counts_line(info, theme));
     lines.extend(agent_lines(info, theme, width));
     lines.push(rates_line(state, info));
+    if info.restricted {
+        lines.extend(wrapped(&format!("left out: {LEFT_OUT}"), Style::new(), width));
+    }
     lines
 }
 

@@ -122,6 +122,14 @@ fn local_health_does_not_change_the_headline() {
 }
 
 #[test]
+fn header_says_what_another_user_lacks() {
+    let mut state = four_members();
+    state.on_answer(InfoBody { restricted: true, ..untroubled_info() }, members(&[]));
+    let expected = "left out: keys, payloads and the output of checks: use sudo";
+    assert_eq!(screen(&mut state, (80, 10))[4], expected);
+}
+
+#[test]
 fn headline_has_the_colour_of_its_severity() {
     let mut state = four_members();
     for (suspect, dead, color) in [(0, 0, Color::Green), (1, 0, Color::Yellow), (1, 1, Color::Red)]
