@@ -61,6 +61,27 @@ impl From<Unanswered> for UnansweredBody {
     }
 }
 
+/// Returns each cause once, after the first seeds that have it.
+pub fn by_cause(seeds: &[UnansweredBody]) -> String {
+    const NAMED: usize = 3;
+    let mut causes: Vec<(&str, Vec<&str>)> = Vec::new();
+    for UnansweredBody { address, why } in seeds {
+        match causes.iter_mut().find(|(cause, _)| cause == why) {
+            Some((_, addresses)) => addresses.push(address),
+            None => causes.push((why, vec![address])),
+        }
+    }
+    let describe = |(why, addresses): (&str, Vec<&str>)| {
+        let named = addresses.iter().take(NAMED).map(|it| it.escape_debug().to_string());
+        let named = Vec::from_iter(named).join(", ");
+        match addresses.len().saturating_sub(NAMED) {
+            0 => format!("{named}: {why}"),
+            more => format!("{named} and {more} more: {why}"),
+        }
+    };
+    Vec::from_iter(causes.into_iter().map(describe)).join("; ")
+}
+
 pub(crate) fn describe() -> Operation {
     Operation::new("agent", "join", "Join a cluster")
         .details(
