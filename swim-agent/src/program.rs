@@ -6,11 +6,12 @@ use std::env;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
-use swim_cli::output::failure;
+use swim_cli::output::failure::{self, Failure};
 use swim_cli::{command_line, commands};
 
 use crate::early_signals::EarlySignals;
 use crate::settings::Flags;
+use crate::setup::{init, invitation, invite};
 #[cfg(feature = "quic")]
 use crate::tls_check;
 use crate::{agent, check_config};
@@ -27,6 +28,8 @@ const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 no agen
 
 #[derive(Subcommand)]
 enum Command {
+    Init(init::Args),
+    Invite(invite::Args),
     Agent(agent::Args),
     CheckConfig(check_config::Args),
     /// Create or check certificates for `swim agent --transport quic`.
@@ -53,6 +56,12 @@ fn program() -> clap::Command {
 /// Parses the command line, runs the command, and returns the exit code.
 pub fn run() -> ExitCode {
     let (line, early_signals) = (Vec::from_iter(env::args_os()), EarlySignals::default());
+    // Any later error could quote the argument.
+    if line.iter().any(|argument| invitation::is_in(argument)) {
+        let why = "an invitation is the cluster's key, and other users can see arguments: give it \
+                   to `swim init --invitation -` on standard input";
+        return Failure::Usage(why.to_owned()).exit();
+    }
     // The command is the first argument, because there are no global options.
     let is_agent = line.get(1).is_some_and(|command| command == "agent");
     if is_agent {
@@ -69,6 +78,8 @@ pub fn run() -> ExitCode {
         }
     };
     let result = match cli.command {
+        Command::Init(args) => init::run(&args),
+        Command::Invite(args) => invite::run(args),
         Command::Agent(args) => agent::run(args, early_signals),
         Command::CheckConfig(args) => check_config::run(args),
         #[cfg(feature = "quic")]

@@ -60,6 +60,7 @@ mod self_description;
 mod service_screens;
 #[cfg(feature = "catalog")]
 mod services;
+mod setup;
 mod shortages;
 mod start;
 mod stored_keys;

@@ -5,7 +5,8 @@ use std::fmt::Write as _;
 use clap::Command;
 
 /// The headings, each with its commands. A command that is in no group comes last, under [`OTHER`].
-const GROUPS: [(&str, &[&str]); 5] = [
+const GROUPS: [(&str, &[&str]); 6] = [
+    ("Set up a host", &["init", "invite"]),
     ("Run an agent", &["agent", "check-config", "ready", "reload", "maintenance", "leave", "demo"]),
     (
         "Inspect the cluster",

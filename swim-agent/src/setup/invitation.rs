@@ -1,0 +1,170 @@
+//! The line that carries a cluster's name, keys and seeds to a new host.
+//!
+//! It is `swim-invitation:1:DATA.SUM`: JSON in Base64 for URLs, and the CRC-32 of those digits. No
+//! shell or YAML needs quotes for it. No error quotes a part of it, because it contains the keys.
+
+use std::ffi::OsStr;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde::{Deserialize, Serialize};
+use swim_cluster::keys::{Keyring, Zeroizing};
+
+use crate::settings::values;
+
+const MARKER: &str = "swim-invitation:";
+const VERSION: &str = "1:";
+const SUM_DIGITS: usize = 8;
+/// Size limit of an invitation with the text around it, in bytes.
+pub(super) const MAX_LEN: usize = 1 << 20;
+
+const CUT_OFF: &str = "the invitation is cut off: copy the whole line that `swim invite` prints";
+const DAMAGED: &str = "the invitation is damaged: copy the line that `swim invite` prints again";
+
+pub(super) struct Invitation {
+    pub(super) cluster: String,
+    pub(super) keys: Keyring,
+    pub(super) seeds: Vec<String>,
+}
+
+/// Later releases may add fields, which this one ignores.
+#[derive(Serialize, Deserialize)]
+struct Data<'a> {
+    cluster: String,
+    /// The primary key is first.
+    #[serde(borrow)]
+    keys: Vec<&'a str>,
+    seeds: Vec<String>,
+}
+
+/// Returns whether an argument has an invitation, and not only the word.
+pub(crate) fn is_in(argument: &OsStr) -> bool {
+    let text = argument.to_string_lossy();
+    text.split_once(MARKER).is_some_and(|(_, rest)| rest.starts_with(VERSION))
+}
+
+impl Invitation {
+    pub(super) fn to_line(&self) -> Zeroizing<String> {
+        let keys = Vec::from_iter(self.keys.keys().map(|key| key.to_text()));
+        let data = Data {
+            cluster: self.cluster.clone(),
+            keys: keys.iter().map(|key| key.as_str()).collect(),
+            seeds: self.seeds.clone(),
+        };
+        let json = Zeroizing::new(serde_json::to_vec(&data).expect("texts are valid JSON"));
+        let digits = Zeroizing::new(URL_SAFE_NO_PAD.encode(&*json));
+        Zeroizing::new(format!("{MARKER}{VERSION}{}.{}", *digits, checksum(&digits)))
+    }
+
+    /// Finds the invitation in a text, which may also have the greeting of a remote shell.
+    pub(super) fn parse(input: &[u8]) -> Result<Self, &'static str> {
+        // This drops spaces, line breaks, a byte order mark, and the zeros of PowerShell's UTF-16.
+        let visible = input.iter().filter(|it| it.is_ascii_graphic()).map(|it| char::from(*it));
+        let mut text = Zeroizing::new(String::with_capacity(input.len()));
+        text.extend(visible);
+        let line = match *Vec::from_iter(text.split(MARKER)) {
+            [""] => return Err("the invitation is empty: has `swim invite` failed?"),
+            [part] if MARKER.starts_with(part) || ends_with_checksum(part) => return Err(CUT_OFF),
+            [_] => return Err("this is no invitation: run `swim invite` on a member to get one"),
+            [_, line] => line,
+            _ => return Err("the input has several invitations: give only one"),
+        };
+        let (line, rest) = line.split_once('.').ok_or(CUT_OFF)?;
+        let digits = line.strip_prefix(VERSION);
+        let digits = digits.ok_or("the invitation has an unknown format: upgrade this host")?;
+        if rest.get(..SUM_DIGITS).ok_or(CUT_OFF)? != checksum(digits) {
+            return Err(DAMAGED);
+        }
+        Self::decode(digits).ok_or(DAMAGED)
+    }
+
+    fn decode(digits: &str) -> Option<Self> {
+        let json = Zeroizing::new(URL_SAFE_NO_PAD.decode(digits).ok()?);
+        let Data { cluster, keys, seeds } = serde_json::from_slice(&json).ok()?;
+        let seeds = seeds.iter().map(|seed| swim_admin::address::seed(seed).ok());
+        Some(Self {
+            cluster: values::cluster(&cluster).ok()?,
+            keys: Keyring::parse(Zeroizing::new(keys.join("\n")).as_bytes()).ok()?,
+            seeds: seeds.collect::<Option<Vec<_>>>().filter(|all| !all.is_empty())?,
+        })
+    }
+}
+
+fn checksum(digits: &str) -> String {
+    format!("{:0SUM_DIGITS$x}", crc32fast::hash(digits.as_bytes()))
+}
+
+fn ends_with_checksum(text: &str) -> bool {
+    let sum = text.rsplit_once('.').map_or("", |(_, sum)| sum);
+    sum.len() == SUM_DIGITS && sum.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEYS: &str = "chacha20-poly1305:AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=\n\
+                        aes-256-gcm://////////////////////////////////////////8=";
+    /// Provisioning tools store invitations, so later releases must read this one.
+    const LINE: &str = "\
+        swim-invitation:1:eyJjbHVzdGVyIjoicHLDvGZ1bmcgXCIxXCIiLCJrZXlzIjpbImNoYWNoYTIwLXBvbHkxMz\
+        A1OkFRRUJBUUVCQVFFQkFRRUJBUUVCQVFFQkFRRUJBUUVCQVFFQkFRRUJBUUU9IiwiYWVzLTI1Ni1nY206Ly8vLy\
+        8vLy8vLy8vLy8vLy8vLy8vLy8vLy8vLy8vLy8vLy8vLy8vLy8vOD0iXSwic2VlZHMiOlsiW2ZkMDA6OjFdOjc5ND\
+        YiLCJzcnY6c3dpbS5leGFtcGxlIl19.dab47515";
+
+    fn error(input: impl AsRef<[u8]>) -> &'static str {
+        Invitation::parse(input.as_ref()).map(drop).unwrap_err()
+    }
+
+    #[test]
+    fn format_stays_the_same() {
+        let invitation = Invitation {
+            cluster: "prüfung \"1\"".to_owned(),
+            keys: Keyring::parse(KEYS.as_bytes()).unwrap(),
+            seeds: vec!["[fd00::1]:7946".to_owned(), "srv:swim.example".to_owned()],
+        };
+        assert_eq!(*invitation.to_line(), LINE);
+    }
+
+    #[test]
+    fn text_around_the_line_does_no_harm() {
+        let (start, end) = LINE.split_at(80);
+        let utf16 = format!("\u{feff}{LINE}\r\n");
+        for input in [
+            format!(" \t{LINE} \r\n\r\n").into_bytes(),
+            format!("\u{feff}{LINE}").into_bytes(),
+            format!("Welcome.\n\"{LINE}\"\nConnection closed.\n").into_bytes(),
+            format!("{start}\r\n  {end}").into_bytes(),
+            utf16.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        ] {
+            assert_eq!(*Invitation::parse(&input).unwrap().to_line(), LINE);
+        }
+    }
+
+    #[test]
+    fn each_cut_is_reported_as_one() {
+        for end in 1..LINE.len() {
+            assert_eq!(error(format!("{}\r\n", &LINE[..end])), CUT_OFF, "{end}");
+        }
+        for start in 1..LINE.len() - SUM_DIGITS {
+            assert_eq!(error(&LINE[start..]), CUT_OFF, "{start}");
+        }
+    }
+
+    #[test]
+    fn each_changed_character_is_noticed() {
+        for at in 0..LINE.len() {
+            let mut line = LINE.as_bytes().to_vec();
+            line[at] = if line[at] == b'0' { b'1' } else { b'0' };
+            error(line);
+        }
+    }
+
+    #[test]
+    fn other_input_gets_its_own_error() {
+        assert!(error("\r\n").contains("empty"));
+        assert!(error(KEYS).contains("no invitation"));
+        assert!(error(format!("{LINE}\n{LINE}")).contains("several"));
+        assert!(error(LINE.replace(":1:", ":2:")).contains("unknown format"));
+    }
+}

@@ -1,0 +1,7 @@
+//! `swim init` and `swim invite`, which put a host into an encrypted cluster.
+
+mod config_file;
+mod folders;
+pub(crate) mod init;
+pub(crate) mod invitation;
+pub(crate) mod invite;
