@@ -15,7 +15,7 @@ image:
   pullSecrets: []
 
 # A StatefulSet runs `replicas` agents with volumes. A DaemonSet runs one agent on each node.
-# Scaling down deletes the volumes of the removed pods, each of which would occupy `storage.size`.
+# Scaling down keeps the volumes of the removed pods, each of which occupies `storage.size`.
 # A new pod stays unready while no other seed answers, so a rollout stops at the first pod that
 # reaches nobody. A single replica still becomes ready, and a running pod stays ready.
 kind: StatefulSet
