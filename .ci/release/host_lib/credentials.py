@@ -5,16 +5,16 @@ from __future__ import annotations
 import time
 
 from host_lib.guest import ADDRESS
-from host_lib.site import PROFILE, Site
+from host_lib.site import JOIN, PROFILE, Site
 from lab import wait
-from lib.manual import block
+from lib.manual import block, replaced
 
 
 def keyring(site: Site) -> None:
-    """The agent reads and rewrites a keyring that was copied to its running host."""
+    """The agent reads and rewrites a keyring that `swim init` wrote after its first start."""
     site.need_agent()
-    site.copy_keyring()
-    site.guest.run("systemctl restart swim")
+    site.guest.run("systemctl stop swim; rm /var/lib/swim/keyring")
+    site.invited(block("tasks/deployment", JOIN))
     site.wait_for_join()
     key = site.lab.folder / "new.key"
     site.lab.swim("keygen", "--out", key)
@@ -53,7 +53,7 @@ def certificates(site: Site) -> None:
     site.follow(page, "groupadd")
     site.follow(page, "mktemp -d /etc/swim/tls")
     guest.write("/etc/swim/conf.d/tls.toml", block(page, 'tls_ca = "/etc/swim/tls'))
-    guest.run("mv /etc/swim/conf.d/keyring.toml .")
+    guest.run("cp /etc/swim/swim.toml .; sed -i /^keyring_file/d /etc/swim/swim.toml")
     guest.run("swim check-config /etc/swim/swim.toml /etc/swim/conf.d && systemctl restart swim")
     flags += ["--cluster=production", f"--profile={PROFILE}", f"--join={ADDRESS}"]
     peer = site.lab.agent("web-2", *flags, host=site.network.host("10.9.0.3")).start()
@@ -61,5 +61,5 @@ def certificates(site: Site) -> None:
 
     site.follow("tasks/deployment", "-mindepth 1 -delete")
     peer.end()
-    guest.run("rm /etc/swim/conf.d/tls.toml; mv keyring.toml /etc/swim/conf.d")
-    site.copy_keyring()
+    guest.run("rm /etc/swim/conf.d/tls.toml; cp swim.toml /etc/swim")
+    site.invited(replaced(block("tasks/deployment", JOIN), " --now", ""))

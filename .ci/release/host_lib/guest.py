@@ -9,7 +9,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from lab import LOOPBACK, Failure, Lab, wait
+from lab import LOOPBACK, Failure, Lab, Network, wait
 from lib.cargo import TARGET
 
 IMAGE = TARGET / "tools/guest"
@@ -27,13 +27,19 @@ KERNEL_OPTIONS = (
 
 
 class Guest:
-    """Boots at once, and ends with the lab. Its writes never reach the image."""
+    """Boots at once, and ends with the lab. Its writes never reach the image.
 
-    def __init__(self, lab: Lab, bridge: str) -> None:
+    The guest with the number 0 has the peers' network too. `build-image` knows three further ones.
+    """
+
+    def __init__(self, lab: Lab, network: Network, number: int = 0) -> None:
+        name = f"guest-{number}" if number else "guest"
+        self.ssh_address = f"10.8.0.2{number}" if number else SSH_ADDRESS
         # The environment of all commands.
         self.variables = {"DEBIAN_FRONTEND": "noninteractive"}
-        self._ssh = ["ssh", "-F", "none", "-i", str(IMAGE / "key"), f"root@{SSH_ADDRESS}"]
-        self._ssh += [f"-oUserKnownHostsFile={lab.folder}/known", f"-oControlPath={lab.folder}/ssh"]
+        self._ssh = ["ssh", "-F", "none", "-i", str(IMAGE / "key"), f"root@{self.ssh_address}"]
+        self._ssh += [f"-oUserKnownHostsFile={lab.folder}/known"]
+        self._ssh += [f"-oControlPath={lab.folder}/ssh-{number}"]
         self._ssh += ["-oStrictHostKeyChecking=accept-new", "-oBatchMode=yes", "-oLogLevel=error"]
         self._ssh += ["-oControlMaster=auto", "-oControlPersist=yes", "-oConnectTimeout=60"]
         self._ssh += ["-oServerAliveInterval=10", "-oServerAliveCountMax=30"]
@@ -46,17 +52,21 @@ class Guest:
         share = Path(shutil.which(QEMU) or QEMU).parent.parent / "share"
         command += ["-L", f"{share}/seabios", "-L", f"{share}/qemu"]
         command += ["-kernel", f"{IMAGE}/kernel", "-initrd", f"{IMAGE}/initrd"]
-        command += ["-append", KERNEL_OPTIONS, "-serial", "file:console.log"]
+        command += ["-append", f"{KERNEL_OPTIONS} systemd.hostname={name}"]
+        command += ["-serial", f"file:{name}-console.log"]
         command += ["-drive", f"file={IMAGE}/disk,format=raw,if=virtio,snapshot=on"]
         command += ["-device", "virtio-rng-pci"]
-        for tap in "ssh", "peers":
+        for index, bridge in enumerate(["ssh"] if number else ["ssh", "lan"]):
+            tap, mac = f"{name}-{bridge}", f"52:54:00:00:0{index}:0{number}"
             LOOPBACK.run(f"ip tuntap add {tap} mode tap")
-            LOOPBACK.run(f"ip link set dev {tap} up")
+            LOOPBACK.run(f"ip link set dev {tap} up master {network.bridge(bridge)}")
             command += ["-netdev", f"tap,id={tap},ifname={tap},script=no,downscript=no"]
-            command += ["-device", f"virtio-net-pci,netdev={tap},romfile="]
-        LOOPBACK.run(f"ip address add {SSH_CLIENT}/24 dev ssh")
-        LOOPBACK.run(f"ip link set dev peers master {bridge}")
-        self._qemu = lab.start("qemu", command)
+            command += ["-device", f"virtio-net-pci,netdev={tap},mac={mac},romfile="]
+        LOOPBACK.run(f"ip address replace {SSH_CLIENT}/24 dev ssh")
+        self._qemu = lab.start(f"{name}-qemu", command)
+
+    def end(self) -> None:
+        self._qemu.end()
 
     def _call(self, script: str, stdin: bytes = b"") -> tuple[int, str]:
         if not self._qemu.is_running():

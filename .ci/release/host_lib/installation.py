@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from host_lib import packages
-from host_lib.site import DROP_INS, Site
+from host_lib.site import DROP_INS, PEERS, Site
 from lib.manual import block
 
 # A drop-in that hands the unit a token.
@@ -16,12 +18,18 @@ def assert_static_user(site: Site) -> None:
     assert site.unit("UID") == account[2], "the agent does not run as the user swim"
 
 
+def archive_command(site: Site, release: Path) -> str:
+    """Unpacks a release, and returns the manual's commands that install it."""
+    (file,) = release.glob("*.tar.gz")
+    unpack = "rm -rf archive; mkdir archive; tar -xzC archive --strip-components 1"
+    site.guest.run(unpack, file.read_bytes())
+    return "cd archive\n" + block("tasks/deployment", "put 755 swim")
+
+
 def archive(site: Site) -> None:
     """The copied unit runs without the user, and takes the user once it exists."""
     guest = site.guest
-    (file,) = packages.NEW.glob("*.tar.gz")
-    guest.run("mkdir archive; tar -xzC archive --strip-components 1", file.read_bytes())
-    guest.run("cd archive\n" + block("tasks/deployment", "put 755 swim"))
+    guest.run(archive_command(site, packages.NEW))
     site.start_agent()
     guest.run("! grep ^swim: /etc/passwd")
     guest.run("cd archive\n" + block("tasks/deployment", "systemd-sysusers"))
@@ -37,7 +45,10 @@ def upgrade(site: Site) -> None:
     """An upgrade and a rollback keep the configuration, drop-ins, data and keys."""
     guest = site.guest
     site.install(packages.OLD)
-    site.start_agent()
+    guest.write("keyring", (site.lab.folder / "peer-1.keys").read_bytes(), 0o600)
+    site.follow("tasks/encryption", "chown --reference", packages.OLD_SOURCE)
+    guest.write("/etc/swim/conf.d/keyring.toml", 'keyring_file = "/var/lib/swim/keyring"\n')
+    site.start_old_agent(PEERS)
     guest.run("swim meta set rack=kept; swim service add kept --port 1")
     guest.write(f"{DROP_INS}/credential.conf", CREDENTIAL)
     site.follow("tasks/access", "groupadd", packages.OLD_SOURCE)
@@ -54,6 +65,7 @@ def upgrade(site: Site) -> None:
         site.wait_for_join()
         guest.run(f"test /proc/{site.unit('MainPID')}/exe -ef /usr/bin/swim")
         assert_static_user(site)
+        assert guest.run(f"ls {DROP_INS} | grep -c plaintext || true") == "0", "this host has a key"
         assert guest.run(CHECKSUMS) == checksums, "the configuration or the keyring has changed"
         guest.run("swim members | grep rack=kept; swim services kept | grep passing")
         guest.run(f"swim service add {name} --port 1; systemctl reload swim")

@@ -12,7 +12,17 @@ import traceback
 from collections.abc import Callable
 from pathlib import Path
 
-from host_lib import credentials, handlers, installation, packages, resolvers, trials, unit
+from host_lib import (
+    credentials,
+    handlers,
+    installation,
+    invitations,
+    packages,
+    plaintext,
+    resolvers,
+    trials,
+    unit,
+)
 from host_lib.guest import IMAGE, QEMU, Guest
 from host_lib.site import Site
 from lab import Failure, Lab, Network, sandbox
@@ -21,9 +31,14 @@ from lib.cargo import ROOT
 Step = Callable[[Site], None]
 # Any selection runs in this order, so that all steps can share one guest.
 STEPS: tuple[Step, ...] = (
+    # These have hosts of their own.
+    invitations.fresh_hosts,
+    invitations.ordinary_user,
     # These need a host without swim.
     installation.archive,
     installation.upgrade,
+    plaintext.old_package,
+    plaintext.old_archive,
     # These share one running agent.
     credentials.keyring,
     credentials.tokens,
@@ -37,6 +52,7 @@ STEPS: tuple[Step, ...] = (
     # These leave it stopped.
     credentials.certificates,
     trials.compose,
+    trials.image,
     trials.tutorial,
     unit.purge,
 )
@@ -46,7 +62,7 @@ PROGRAMS = ("ip", "nft", "setpriv", "ssh", "mkfs.ext4", "mmdebstrap", QEMU)
 def selected_steps() -> list[Step]:
     parser = argparse.ArgumentParser(".ci/release/host", description=__doc__)
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
-    parser.epilog = "\n".join(f"{it.__name__:14}{it.__doc__}" for it in STEPS)
+    parser.epilog = "\n".join(f"{it.__name__:15}{it.__doc__}" for it in STEPS)
     parser.add_argument("steps", nargs="*", metavar="STEP", help="default: all")
     names = parser.parse_args().steps
     if unknown := set(names) - {it.__name__ for it in STEPS}:
@@ -85,7 +101,7 @@ def main() -> None:
     sandbox.isolate()
     with Lab(packages.NEW / "swim") as lab, lab.logs_on_failure():
         network = Network()
-        site = Site(lab, network, Guest(lab, network.bridge("lan")))
+        site = Site(lab, network, Guest(lab, network))
         site.guest.wait_for_boot()
         site.guest.mask_generators()
         # A run is long, so it goes on after a failure. Later failures may follow from the first.

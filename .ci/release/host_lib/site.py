@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shutil
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 from host_lib import packages
@@ -18,8 +19,23 @@ PEERS = ("10.9.0.1", "10.9.0.2")
 PAUSE = "2m"
 # With `lan`, the emulated agent spends its time on refuting suspicions.
 PROFILE = "wan"
-SETTINGS = f'join = {json.dumps(PEERS)}\ntolerate_pause = "{PAUSE}"\nleave_on_interrupt = false\n'
+SETTINGS = f"""profile = "{PROFILE}"
+tolerate_pause = "{PAUSE}"
+leave_on_interrupt = false
+log_format = "json"
+"""
 DROP_INS = "/etc/systemd/system/swim.service.d"
+INVITE = "ssh first sudo swim invite"
+JOIN = f"{INVITE} | sudo swim init"
+
+
+def install_command(guest: Guest, release: Path, part: str = "apt install") -> str:
+    """Copies a package, and returns the manual's command for it. A question fails without input."""
+    (package,) = release.glob("*.deb")
+    if package.name not in guest.run("echo *.deb"):
+        guest.write(package.name, package.read_bytes())
+    guest.write("SHA256SUMS", (release / "SHA256SUMS").read_bytes())
+    return replaced(block("tasks/install", part), "swim_VERSION_amd64.deb", package.name)
 
 
 class Site:
@@ -55,28 +71,26 @@ class Site:
             comment = "//" if path.endswith(".rules") else "#"
             self.guest.write(path, block(page, f"{comment} {path}\n"))
 
-    def install(self, release: Path, part: str = "apt install") -> None:
-        """Installs a package by a command of the manual. A question fails for lack of input."""
-        (package,) = release.glob("*.deb")
-        if package.name not in self.guest.run("echo *.deb"):
-            self.guest.write(package.name, package.read_bytes())
-        self.guest.write("SHA256SUMS", (release / "SHA256SUMS").read_bytes())
-        command = block("tasks/install", part)
-        self.guest.run(replaced(command, "swim_VERSION_amd64.deb", package.name))
+    def install(self, release: Path, part: str = "apt install") -> str:
+        return self.guest.run(install_command(self.guest, release, part))
 
-    def copy_keyring(self) -> None:
-        self.guest.write("keyring", (self.lab.folder / "peer-1.keys").read_bytes(), 0o600)
-        self.follow("tasks/encryption", "chown --reference")
+    def invited(self, command: str) -> str:
+        """Runs a command of the manual with an invitation of the peers, which have no ssh."""
+        flags = ["--cluster=production", "--keyring-file=peer-1.keys", f"--join={','.join(PEERS)}"]
+        invitation = self.lab.swim("invite", *flags).encode()
+        return self.guest.run(replaced(command, INVITE, "cat"), invitation)
 
     def start_agent(self) -> None:
         """Configures a new installation, and waits for its join."""
-        file = "/etc/swim/swim.toml"
-        example = replaced(self.guest.run(f"cat {file}"), '"lan"', f'"{PROFILE}"')
-        self.guest.write(file, f"{SETTINGS}{example}\n")
-        self.copy_keyring()
-        self.save("tasks/encryption", "/etc/swim/conf.d/keyring.toml")
-        self.follow("tasks/deployment", "systemctl enable --now swim")
-        self.wait_for_state("alive")
+        self.guest.write("/etc/swim/conf.d/site.toml", SETTINGS)
+        self.invited(block("tasks/deployment", JOIN))
+        self.wait_for_join()
+
+    def start_old_agent(self, seeds: Sequence[str]) -> None:
+        """Starts 0.10.0, which has no `swim init`."""
+        settings = f'cluster = "production"\njoin = {json.dumps(seeds)}\n{SETTINGS}'
+        self.guest.write("/etc/swim/swim.toml", settings)
+        self.guest.run("systemctl enable --now swim; swim ready --wait 5m")
 
     def need_agent(self) -> None:
         """Installs and starts today's package, unless an earlier step has done so."""
@@ -104,5 +118,6 @@ class Site:
 
     def erase(self) -> None:
         """Removes what an installation leaves behind on purpose."""
-        self.guest.run(f"rm -rf /etc/swim /var/lib/{{,private/}}swim {DROP_INS}; userdel swim")
+        self.guest.run(f"rm -rf /etc/swim /var/lib/{{,private/}}swim {DROP_INS}")
+        self.guest.run("! grep ^swim: /etc/passwd || userdel swim")
         self.guest.variables.pop("SWIM_TOKEN_FILE", None)
