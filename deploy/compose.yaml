@@ -1,4 +1,4 @@
-# Three agents on a private network, to try swim. Their packets are plaintext.
+# Three agents on a private network, to try swim.
 #   docker compose -f deploy/compose.yaml up --build --detach --wait
 #   docker compose -f deploy/compose.yaml exec a swim members
 #   docker compose -f deploy/compose.yaml kill c        # a crash, which `swim members` then shows
@@ -7,6 +7,8 @@ name: swim
 
 x-agent: &agent
   build: {context: .., dockerfile: deploy/Containerfile}
+  # Only these containers and their host reach the network. Use a key before you publish a port.
+  environment: {SWIM_ALLOW_PLAINTEXT: "true"}
   read_only: true
   cap_drop: [ALL]
 

@@ -6,8 +6,8 @@ use std::path::Path;
 use serde_json::Value;
 use swim_cluster::internal::file;
 
-/// The CRC-32 of `deploy/swim.toml`, in this release and in 0.10.0. An upgrade of the package leaves
-/// the older example in place.
+/// The CRC-32 of `deploy/swim.toml`, in this release and in 0.10.0. An upgrade of the package
+/// leaves the older example in place.
 const EXAMPLES: [u32; 2] = [0x5c25_c647, 0x1b3c_00c8];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

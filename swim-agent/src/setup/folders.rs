@@ -125,6 +125,9 @@ fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
+    if path.exists() {
+        return Err(io::ErrorKind::NotADirectory.into());
+    }
     // systemd's link to the data directory stays if that directory is deleted.
     let path = fs::read_link(path).map_or(path.to_owned(), |target| path.with_file_name(target));
     let mut builder = DirBuilder::new();

@@ -285,7 +285,8 @@ fn read_invitation(path: &Path) -> Result<Invitation, Failure> {
     } else {
         io::stdin().take(limit).read_to_end(&mut input)
     };
-    if read.map_err(cannot_read(path))? > invitation::MAX_LEN {
+    let unread = |error| Failure::Failed(format!("--invitation: {}", cannot_read(path)(error)));
+    if read.map_err(unread)? > invitation::MAX_LEN {
         return Err(Failure::Usage("the invitation is larger than the limit of 1 MiB".to_owned()));
     }
     Invitation::parse(&input).map_err(|why| Failure::Usage(why.to_owned()))
