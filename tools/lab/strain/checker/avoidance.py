@@ -28,9 +28,7 @@ def _after_losses(facts: Facts, observer: str, member: str) -> Spans:
         return facts.under(observer, *kinds) | facts.under(member, *kinds)
 
     blocked = under("blocked udp", "rejects udp")
-    if facts.plan.transport == "quic":
-        blocked |= facts.under(member, "pause", "little cpu")
-    else:
+    if facts.plan.transport != "quic":
         blocked &= under("blocked tcp", "rejects tcp")
     # An agent probes one member a second once it has settled, and only while both run. The first
     # answer after an outage is no clean probe: it shows that the pings before it were lost.
