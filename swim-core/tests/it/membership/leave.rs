@@ -136,11 +136,118 @@ fn metadata_in_leave(options: Options, name: &str, value: &str, wait: f64) -> Ve
 }
 
 #[test]
-fn leave_carries_only_metadata_under_way() {
-    assert_eq!(metadata_in_leave(Options::default(), "a", "retired", 0.0), [true, false]);
-    // The member has used up its transmissions by then, but others have not.
-    assert_eq!(metadata_in_leave(Options::default(), "a", "retired", 0.1), [true, false]);
-    assert_eq!(metadata_in_leave(Options::default(), "a", "retired", 10.0), [false]);
+fn leave_carries_the_metadata() {
+    for wait in [0.0, 10.0] {
+        assert_eq!(metadata_in_leave(Options::default(), "a", "retired", wait), [true, false]);
+    }
+}
+
+fn step_at(protocol: &GossipProtocol, member: usize) -> (MemberState, &str) {
+    let member = protocol.member(&id(member)).unwrap();
+    (member.state, member.metadata.get("step").map_or("", |it| it.as_str()))
+}
+
+#[test]
+fn last_of_several_changes_survives_the_leave() {
+    for seed in 0..sized(40, 400) {
+        let mut cluster = Cluster::converged(seed, 12, Options::default());
+        cluster.run(8.0);
+        for step in 1..=5 {
+            cluster.run([0.0, 0.003, 0.01, 0.03][seed as usize % 4]);
+            cluster.act(0, |it| it.update_metadata("step".into(), step.to_string()));
+        }
+        cluster.run([0.0, 0.005, 0.03, 0.1, 1.1][seed as usize % 5]);
+        cluster.act(0, GossipProtocol::leave);
+        cluster.run(0.4);
+        cluster.crash(0);
+        cluster.run(8.0);
+        for at in 1..12 {
+            assert_eq!(step_at(cluster.node(at), 0), (MemberState::Left, "5"), "seed {seed}");
+        }
+    }
+}
+
+/// Returns the record of member 5 after it has changed its metadata `step` times.
+fn at_step(step: u64, state: MemberState) -> MemberUpdate {
+    let metadata = Some([("step".to_owned(), step.to_string())].into());
+    MemberUpdate { incarnation: step, state, metadata, ..alive(5) }
+}
+
+fn knowing_step(step: u64) -> Lone {
+    let mut lone = Lone::settled(8, Options::default());
+    lone.gossip(5, vec![at_step(step, MemberState::Alive)]);
+    lone
+}
+
+/// Returns the gossip and the view in which a node passes on the leave of member 5.
+fn messages_with_leave(relay: &mut Lone) -> Vec<GossipMessage> {
+    relay.clear_log();
+    relay.run(1.0);
+    relay.receive(1, GossipMessage::SyncRequest { from: id(1) });
+    let leaves = |updates: &[MemberUpdate]| {
+        Vec::from_iter(updates.iter().filter(|it| it.id == id(5)).cloned())
+    };
+    let (mut gossip, mut view) = (Vec::new(), Vec::new());
+    for (.., message) in relay.sent.iter().chain(&relay.streamed) {
+        match message {
+            GossipMessage::Gossip { updates } if gossip.is_empty() => gossip = leaves(updates),
+            GossipMessage::Sync { members } => view = leaves(members),
+            _ => {}
+        }
+    }
+    vec![
+        GossipMessage::Gossip { updates: gossip },
+        GossipMessage::Sync { members: view.clone() },
+        GossipMessage::Delta { updates: view, wanted: vec![] },
+    ]
+}
+
+#[test]
+fn relay_passes_on_the_last_metadata() {
+    let mut relay = knowing_step(1);
+    relay.gossip(2, vec![at_step(3, MemberState::Left)]);
+    for message in messages_with_leave(&mut relay) {
+        let mut reader = knowing_step(2);
+        reader.receive(1, message.clone());
+        assert_eq!(step_at(&reader.protocol, 5), (MemberState::Left, "3"), "{message:?}");
+    }
+}
+
+#[test]
+fn bare_leave_takes_no_reader_back() {
+    let mut relay = knowing_step(1);
+    relay.gossip(2, vec![MemberUpdate { incarnation: 3, ..claim(5, MemberState::Left) }]);
+    for message in messages_with_leave(&mut relay) {
+        let mut second_relay = knowing_step(1);
+        second_relay.receive(1, message.clone());
+        for message in messages_with_leave(&mut second_relay).into_iter().chain([message]) {
+            let mut reader = knowing_step(2);
+            reader.receive(1, message.clone());
+            assert_eq!(step_at(&reader.protocol, 5), (MemberState::Left, "2"), "{message:?}");
+        }
+    }
+}
+
+#[test]
+fn member_that_returns_has_a_whole_leave_again() {
+    let mut relay = knowing_step(1);
+    relay.gossip(2, vec![MemberUpdate { incarnation: 2, ..claim(5, MemberState::Left) }]);
+    relay.gossip(2, vec![at_step(3, MemberState::Alive), at_step(3, MemberState::Left)]);
+    let mut reader = knowing_step(1);
+    reader.receive(1, messages_with_leave(&mut relay).remove(0));
+    assert_eq!(step_at(&reader.protocol, 5), (MemberState::Left, "3"));
+}
+
+#[test]
+fn asker_that_missed_the_leave_gets_the_metadata() {
+    let mut relay = knowing_step(1);
+    relay.gossip(2, vec![at_step(3, MemberState::Left)]);
+    relay.run(30.0);
+    relay.clear_log();
+    relay.receive(1, GossipMessage::PingReq { seq: 1, from: id(1), target: id(5) });
+    let mut asker = knowing_step(1);
+    relay.sent.iter().for_each(|(.., message)| asker.receive(1, message.clone()));
+    assert_eq!(step_at(&asker.protocol, 5), (MemberState::Left, "3"));
 }
 
 #[test]

@@ -139,14 +139,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Sends the leave of `target` to a member that still probes it, and would report a failure.
     fn send_missed_leave(&mut self, target: MemberIdx, source: &Source<P::Address>) {
         let back = Dest::Address(source.address);
-        if self.membership.forced_leaves.removal_of(target) == Removal::No {
+        if source.member.is_some_and(|asker| self.cx.table.lives_at(asker, source.address)) {
+            // `send_correction` would omit the last profile, and the mark of a forced leave.
+            if self.cx.take_correction() {
+                self.gossiper().send_whole_record(target, back);
+            }
+        } else if self.membership.forced_leaves.removal_of(target) == Removal::No {
             self.gossiper().send_correction(target, back);
-        } else if let Some(asker) = source.member
-            && self.cx.table.lives_at(asker, source.address)
-            && self.cx.take_correction()
-        {
-            // `send_correction` would remove the mark of the forced leave.
-            self.gossiper().send_record(target, back);
         }
     }
 
