@@ -5,7 +5,7 @@ use std::time::Duration;
 use swim_node::swim_core::{EventKind, GossipMessage, MemberState, MemberUpdate};
 use swim_node::{Event, NodeCore};
 
-use crate::network::NoFaults;
+use crate::network::{Faults, NoFaults};
 use crate::support::{Cluster, SECOND, addr, config, packet};
 
 const SIZE: usize = 10;
@@ -79,17 +79,38 @@ fn leave_of_a_later_clone_needs_no_check() {
 }
 
 #[test]
-fn restarted_seed_ignores_the_leave_of_a_later_clone() {
+fn refused_clone_sends_no_leave_to_restarted_seed() {
+    for (delay, pause) in [(TOGETHER, 3), (LATER, 3), (TOGETHER, 310)] {
+        let mut cluster = Cluster::new((0..SIZE).map(config));
+        let clone = start_clone(&mut cluster, 1, delay);
+        cluster.run(10 * SECOND);
+        let refused = cluster.nodes.pop().unwrap();
+        let mut seed = config(SEED);
+        seed.started += LATER;
+        seed.seeds.push(addr(2).to_string());
+        cluster.nodes[SEED] = NodeCore::new(seed, cluster.now).unwrap();
+        cluster.run(pause * SECOND);
+        cluster.nodes.push(refused);
+        assert_leave_changes_nothing(&mut cluster, clone);
+    }
+}
+
+#[test]
+fn clone_that_reached_no_seed_sends_no_leave() {
+    struct Refused;
+    impl Faults for Refused {
+        fn loses_packet(&mut self) -> bool {
+            true
+        }
+    }
     let mut cluster = Cluster::new((0..SIZE).map(config));
-    let clone = start_clone(&mut cluster, 1, LATER);
-    cluster.run(10 * SECOND);
-    let refused = cluster.nodes.pop().unwrap();
-    let mut seed = config(SEED);
-    seed.started += LATER;
-    seed.seeds.push(addr(2).to_string());
-    cluster.nodes[SEED] = NodeCore::new(seed, cluster.now).unwrap();
-    cluster.run(3 * SECOND);
-    cluster.nodes.push(refused);
+    let clone = start_clone(&mut cluster, 1, TOGETHER);
+    cluster.nodes[clone].handle_timeout(cluster.now);
+    while cluster.take_output(clone) {}
+    assert!(!cluster.in_flight.is_empty());
+    while let Some(request) = cluster.in_flight.pop_front() {
+        cluster.deliver(request, &mut Refused);
+    }
     assert_leave_changes_nothing(&mut cluster, clone);
 }
 
