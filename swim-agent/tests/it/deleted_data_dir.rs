@@ -117,6 +117,23 @@ fn all_files_come_back_without_a_command() {
 }
 
 #[test]
+fn each_replaced_file_comes_back() {
+    let (mut agent, data) = filled("replaced");
+    let overwrite = |file| {
+        let length = fs::metadata(data.join(file)).unwrap().len();
+        fs::write(data.join(file), " ".repeat(length as usize)).unwrap();
+    };
+    for file in ["state", "services.json", "handlers.json"] {
+        while_paused(&agent, || overwrite(file));
+        until_stored(&data);
+    }
+    while_paused(&agent, || ["state", "services.json"].map(overwrite));
+    agent.process.signal(Signal::TERM);
+    assert!(agent.process.wait().success());
+    assert_restart_finds_all(&data);
+}
+
+#[test]
 fn change_or_stop_restores_the_directory_at_once() {
     let (mut agent, data) = filled("at-once");
     while_paused(&agent, || fs::remove_dir_all(&data).unwrap());

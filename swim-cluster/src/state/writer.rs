@@ -28,7 +28,7 @@ use crate::state::store::Store;
 const SYNC_DELAY: Duration = Duration::from_secs(5);
 /// Pause after a write, so that the changes of a burst are written together.
 const WRITE_PAUSE: Duration = Duration::from_millis(10);
-/// Interval at which the thread looks for deleted files.
+/// Interval at which the thread looks for deleted and replaced files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Pause after a failed write.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -332,6 +332,12 @@ struct Failure {
 impl WriterThread {
     fn run(mut self) {
         let mut check_at = Instant::now() + CHECK_INTERVAL;
+        let mut losses = self.disk.data_dir.losses();
+        let mut note_losses = |store: &mut Store| {
+            if losses.borrow_and_update().has_changed() {
+                store.mark_lost();
+            }
+        };
         loop {
             let due = self.failure.as_ref().map_or(check_at, |failure| failure.retry_at);
             let mut waiting = self.disk.shared.next(self.sync_at.into_iter().chain([due]).min());
@@ -342,9 +348,14 @@ impl WriterThread {
             let is_retry = self.failure.is_some() && is_awaited;
             let mut restored = Ok(());
             if waiting.save.is_some() || is_retry || due <= Instant::now() {
-                restored = self.disk.access(|| self.store.restore(&self.disk.data_dir));
+                restored = self.disk.access(|| {
+                    // A loss that is known already is not reported again.
+                    note_losses(&mut self.store);
+                    self.store.restore(&self.disk.data_dir)
+                });
                 check_at = Instant::now() + CHECK_INTERVAL;
             }
+            note_losses(&mut self.store);
             match restored {
                 Ok(()) => self.write(records, is_awaited),
                 Err(_) => {
