@@ -15,6 +15,7 @@ mod grpc;
 mod index;
 mod kinds;
 mod log_targets;
+mod minority;
 mod outputs;
 mod quiet_restarts;
 mod reasons;

@@ -19,8 +19,8 @@ use crate::support::{SECOND, address, until};
 const LIST: &str = "/v1/catalog/services";
 
 /// Hosts with data directories, of which the first is the seed.
-struct Hosts {
-    network: Network,
+pub(crate) struct Hosts {
+    pub(crate) network: Network,
     folder: PathBuf,
     pause: Duration,
     starts: u32,
@@ -31,9 +31,9 @@ struct Hosts {
 }
 
 /// A member with the service `web`, and one that has the member's name.
-struct Host {
-    node: Node,
-    catalog: Catalog,
+pub(crate) struct Host {
+    pub(crate) node: Node,
+    pub(crate) catalog: Catalog,
 }
 
 impl Hosts {
@@ -48,7 +48,7 @@ impl Hosts {
         }
     }
 
-    async fn cluster<const N: usize>(test: &str, pause: Duration) -> (Self, [Host; N]) {
+    pub(crate) async fn cluster<const N: usize>(test: &str, pause: Duration) -> (Self, [Host; N]) {
         let mut hosts = Self::new(test, pause);
         let mut running = Vec::new();
         for number in 1..=N as u8 {
@@ -58,7 +58,7 @@ impl Hosts {
         (hosts, running.try_into().ok().unwrap())
     }
 
-    async fn start(&mut self, number: u8) -> Host {
+    pub(crate) async fn start(&mut self, number: u8) -> Host {
         self.starts += 1;
         let host = self.start_without_services(number).await;
         host.add_services().await;
@@ -89,7 +89,7 @@ impl Host {
         self.catalog.configure(services).await.unwrap();
     }
 
-    async fn stop(self) {
+    pub(crate) async fn stop(self) {
         self.node.stop_for_restart().await.unwrap();
     }
 
@@ -103,7 +103,7 @@ impl Host {
         (head.status.as_u16(), text, index.to_owned())
     }
 
-    async fn seconds_until_lists(&self) -> u32 {
+    pub(crate) async fn seconds_until_lists(&self) -> u32 {
         for seconds in 0..1_000 {
             if self.get(LIST).await.0 == 200 {
                 return seconds;

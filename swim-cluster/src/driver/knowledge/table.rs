@@ -38,6 +38,9 @@
 //! `?passing` give only the agent's own instances, if one fits. Otherwise the agent answers from
 //! the data that it has. The lists have the data that the agent has.
 //!
+//! **Row 8: The agent has lost most of its members at once.** Clients get the instances of the
+//! live members, and all lists, marked as stale. `minority.rs` has the rule.
+//!
 //! # The terms of the table
 //!
 //! **A peer knows the cluster** if it awaits nobody, and has been in the cluster for

@@ -69,6 +69,11 @@ impl<P: Profile> Engine<P> {
     pub(crate) fn has_lost_majority(&self) -> bool {
         2 * self.cx.table.n() < self.membership.own_name.former_size
     }
+
+    /// Returns true if fewer members are live than when this node was last in touch.
+    pub(crate) fn has_recent_loss(&self) -> bool {
+        self.cx.table.n() < self.membership.own_name.former_size
+    }
 }
 
 impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
