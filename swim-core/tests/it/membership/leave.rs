@@ -179,27 +179,26 @@ fn knowing_step(step: u64) -> Lone {
     lone
 }
 
-/// Returns the gossip and the view in which a node passes on the leave of member 5.
+/// Returns the messages in which a node passes on the leave of member 5.
 fn messages_with_leave(relay: &mut Lone) -> Vec<GossipMessage> {
     relay.clear_log();
     relay.run(1.0);
     relay.receive(1, GossipMessage::SyncRequest { from: id(1) });
-    let leaves = |updates: &[MemberUpdate]| {
-        Vec::from_iter(updates.iter().filter(|it| it.id == id(5)).cloned())
-    };
-    let (mut gossip, mut view) = (Vec::new(), Vec::new());
+    let (mut updates, mut view) = (Vec::new(), Vec::new());
     for (.., message) in relay.sent.iter().chain(&relay.streamed) {
         match message {
-            GossipMessage::Gossip { updates } if gossip.is_empty() => gossip = leaves(updates),
-            GossipMessage::Sync { members } => view = leaves(members),
+            GossipMessage::Gossip { updates: all } if updates.is_empty() => {
+                updates.extend(all.iter().filter(|it| it.id == id(5)).cloned());
+            }
+            GossipMessage::Sync { members } => {
+                view.extend(members.iter().filter(|it| it.id == id(5)).cloned());
+            }
             _ => {}
         }
     }
-    vec![
-        GossipMessage::Gossip { updates: gossip },
-        GossipMessage::Sync { members: view.clone() },
-        GossipMessage::Delta { updates: view, wanted: vec![] },
-    ]
+    let delta = GossipMessage::Delta { updates: updates.clone(), wanted: vec![] };
+    let view = (!view.is_empty()).then_some(GossipMessage::Sync { members: view });
+    [GossipMessage::Gossip { updates }, delta].into_iter().chain(view).collect()
 }
 
 #[test]

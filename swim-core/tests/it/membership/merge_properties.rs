@@ -111,8 +111,12 @@ fn view(protocol: &mut GossipProtocol, only_live: bool) -> View {
 
 /// Sends the whole view of one node to another.
 fn sync(from: &mut GossipProtocol, to: &mut GossipProtocol) {
-    let members = full_sync(from);
-    to.handle_message(addr(97), GossipMessage::Sync { members });
+    let request = GossipMessage::SyncRequest { from: MemberId("anyone".into()) };
+    for action in from.handle_message(addr(98), request) {
+        if let GossipAction::Send { message, .. } = action {
+            to.handle_message(addr(97), message);
+        }
+    }
 }
 
 proptest! {

@@ -138,14 +138,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Sends the leave of `target` to a member that still probes it, and would report a failure.
     fn send_missed_leave(&mut self, target: MemberIdx, source: &Source<P::Address>) {
-        let back = Dest::Address(source.address);
-        if source.member.is_some_and(|asker| self.cx.table.lives_at(asker, source.address)) {
-            // `send_correction` would omit the last profile, and the mark of a forced leave.
-            if self.cx.take_correction() {
-                self.gossiper().send_whole_record(target, back);
-            }
-        } else if self.membership.forced_leaves.removal_of(target) == Removal::No {
-            self.gossiper().send_correction(target, back);
+        let is_member = source.member.is_some_and(|it| self.cx.table.lives_at(it, source.address));
+        // Any other asker would get a forced leave without its mark.
+        if is_member || self.membership.forced_leaves.removal_of(target) == Removal::No {
+            self.gossiper().correct_sender(target, source);
         }
     }
 
