@@ -9,7 +9,7 @@ use crate::shrinking::Hosts;
 use crate::support::{SECOND, address, cluster, healthy, until};
 
 /// Cuts the first `near` of `all` members off from the others.
-fn split(network: &Network, near: u8, all: u8) {
+pub(crate) fn split(network: &Network, near: u8, all: u8) {
     for far in near + 1..=all {
         (1..=near).for_each(|near| network.cut(address(near), address(far)));
     }

@@ -26,7 +26,7 @@ pub(crate) struct Hosts {
     starts: u32,
     /// The host whose UDP is blocked from its next start on.
     without_udp: Option<u8>,
-    /// The host whose clock is 15 s ahead from its next start on.
+    /// The host whose clock is two minutes ahead from its next start on.
     ahead: Option<u8>,
 }
 
@@ -66,11 +66,11 @@ impl Hosts {
     }
 
     /// The host gets the same boot time as the previous one.
-    async fn start_without_services(&self, number: u8) -> Host {
+    pub(crate) async fn start_without_services(&self, number: u8) -> Host {
         let name = format!("n{number}");
         let folder = self.folder.join(&name);
         let builder = Node::builder().name(&name).data_dir(&folder).join([address(1).to_string()]);
-        let boot_epoch = 100 * self.starts + if self.ahead == Some(number) { 15 } else { 0 };
+        let boot_epoch = 200 * self.starts + if self.ahead == Some(number) { 120 } else { 0 };
         let options = Options { boot_epoch, seed: Some(1), ..Options::default() };
         let builder = builder.options(options).tolerate_pause(self.pause);
         let transport = Faulty::new(self.network.bind(address(number)).unwrap(), 1);
@@ -103,9 +103,13 @@ impl Host {
         (head.status.as_u16(), text, index.to_owned())
     }
 
+    pub(crate) async fn has_lists(&self) -> bool {
+        self.get(LIST).await.0 == 200
+    }
+
     pub(crate) async fn seconds_until_lists(&self) -> u32 {
         for seconds in 0..1_000 {
-            if self.get(LIST).await.0 == 200 {
+            if self.has_lists().await {
                 return seconds;
             }
             sleep(SECOND).await;

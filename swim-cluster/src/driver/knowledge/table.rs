@@ -41,13 +41,17 @@
 //! **Row 8: The agent has lost most of its members at once.** Clients get the instances of the
 //! live members, and all lists, marked as stale. `minority.rs` has the rule.
 //!
+//! **Row 9: The agent has started beside a peer that is in rows 3 to 8, or withholds members.** If
+//! that peer awaits members, row 3 applies for up to 2 s more than an own wait. Otherwise, and
+//! afterwards, all answers are marked as stale. Both end with the peer's doubt, or when a peer that
+//! knows the cluster has none. The rules are in `standing.rs` of `swim-kv`.
+//!
 //! # The terms of the table
 //!
 //! **A peer knows the cluster** if it awaits nobody, and has been in the cluster for
 //! `tolerate_pause`, at least for 10 s. It needs no such time if it knows of the death or leave of
-//! each late member. An agent that has found such a peer counts as one too. A peer does not know
-//! the cluster while it lists a late member as live, because a suspect may only be cut off. The
-//! rules are in `unlisted/questions.rs` of `swim-node`.
+//! each late member. A peer does not know the cluster while it lists a late member as live, because
+//! a suspect may only be cut off. The rules are in `unlisted/questions.rs` of `swim-node`.
 //!
 //! **A seed gives up** after two minutes, or after a longer `tolerate_pause`, if other members were
 //! live at its stop. It gives up after 10 s if they were all dead or missing. It cannot know
@@ -68,7 +72,7 @@ use std::time::Duration;
 use swim_node::internal::Former;
 
 /// Time for a restarted node to find any member. All of them may be late or gone.
-const JOIN_TIME: Duration = Duration::from_secs(10);
+pub(super) const JOIN_TIME: Duration = Duration::from_secs(10);
 /// The same for a seed whose members were live at its stop. Their hosts may be rebooting.
 const REBOOT_TIME: Duration = Duration::from_secs(120);
 /// Isolation after which the other hosts are more likely gone than cut off.

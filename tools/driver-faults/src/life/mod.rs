@@ -52,6 +52,7 @@ const FIXED_SEEDS: &[u64] = &[
     102_000, // The seeds of another cluster reject all agents.
     102_005, // A host returns to its replacement.
     102_008, // A host boots beside a survivor that still suspects the others.
+    102_031, // Several hosts restart while a member is late.
     270_088, // A sole survivor puts a join off for ten seconds.
     281_112, // A member returns just after a restarted agent has given it up.
     281_962, // An agent learns of a lost host only after a long split.

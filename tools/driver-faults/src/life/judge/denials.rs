@@ -130,23 +130,22 @@ fn is_late(agent: Agent<'_>, member: Member) -> bool {
         return false;
     }
     let has_seen_end = |it: Agent<'_>| it.has_seen_end_of(member);
-    // A peer passes on that another one knows the cluster, so that one may have stopped since.
+    // A peer that has confirmed the absence may have stopped since.
     let may_know_better = |peer: Agent<'_>| {
         let last = peer.at(peer.now.min(peer.life.time.end));
         let is_old = last.age() >= agent.plan.wait_in_touch();
         let lacks = |it: &Sample| !it.has_service_of(member) || !it.is_current();
         let mut since_start = peer.samples().take_while(|it| it.at >= agent.life.time.start);
         agent.has_met(peer.life.member)
-            && (since_start.any(lacks) && (is_old || peer.lineage().any(has_seen_end))
-                || has_given_up(peer.at(agent.life.time.start), member))
+            && since_start.any(lacks)
+            && (is_old || peer.lineage().any(has_seen_end))
     };
     let has_waited = agent.age() >= agent.plan.lone_time()
         || agent.first_contact().is_some_and(|at| agent.now - at >= agent.plan.tolerate_pause);
     !has_waited && !has_seen_end(agent) && !agent.others().any(may_know_better)
 }
 
-/// Returns true if a restarted agent serves lists without a member that was live at its stop. It
-/// then counts as a peer that knows the cluster.
+/// Returns true if a restarted agent serves lists without a member that was live at its stop.
 fn has_given_up(agent: Agent<'_>, member: Member) -> bool {
     agent.samples().next().is_some_and(|it| it.is_current() && !it.has_service_of(member))
         && agent.live_at_stop().contains(&member)
