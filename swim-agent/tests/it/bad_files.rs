@@ -129,7 +129,9 @@ fn saved_text_is_read_or_its_encoding_named() {
             assert_eq!(code, Some(read), "{saved:?}: {error}");
         }
         let latin1 = [text.as_bytes(), b"# \xe9\n"].concat();
-        let mut unreadable = vec![utf16(text), utf16(&format!("\u{feff}{text}"))];
+        let mut unreadable = vec![utf16(&format!("\u{feff}{text}"))];
+        // Without a byte order mark, it is valid UTF-8 with zeros.
+        assert_eq!(runs(kind, &utf16(text)).0, Some(2));
         if kind == 1 {
             // Comments of a keyring may have any encoding.
             assert_eq!(runs(kind, &latin1).0, Some(read));

@@ -175,7 +175,7 @@ fn invalid_value_prevents_the_whole_change() {
         (&["event", &long], 1, "256"),
         (&["event", "e", "p", "x"], 2, "'x'"),
         (&["query", &long], 1, "256"),
-        (&["query", "q", "--node", &long], 1, "256"),
+        (&["query", "q", "--member", &long], 1, "256"),
         (&["query", "q", "--timeout", "1.5s"], 2, "'1.5s'"),
         (&["query", "q", "--timeout", "-1s"], 2, "-1"),
         (&["query", "q", "--relay", "many"], 2, "'many'"),

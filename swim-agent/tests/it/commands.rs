@@ -276,7 +276,8 @@ fn agent_without_admin_endpoint_stops_on_signals() {
     let mut agent =
         Process::start(crate::common::swim(&[&["agent", "--name", "a"], &ports[..]].concat()));
     until("it is up", || {
-        agent.stdout().ends_with("http: none\ncluster: swim\nprofile: lan\nup\nready\n")
+        let banner = agent.stdout();
+        banner.contains("http: none\n") && banner.ends_with("up\nready\n")
     });
     agent.signal(Signal::INT);
     assert_eq!(agent.wait().code(), Some(0));

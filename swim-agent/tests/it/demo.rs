@@ -27,7 +27,7 @@ fn demo_passes_all_its_checks() {
 
 #[test]
 fn kept_demo_cluster_accepts_newcomers_until_ctrl_c() {
-    let mut demo = Process::start(swim(&["demo", "--nodes", "3", "--keep"]));
+    let mut demo = Process::start(swim(&["demo", "--members", "3", "--keep"]));
     let offer = eventually("newcomers are invited", || {
         assert!(demo.is_running(), "{}", demo.stderr());
         let text = demo.stdout();

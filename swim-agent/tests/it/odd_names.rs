@@ -39,7 +39,8 @@ fn unusual_names_are_accepted_and_escaped() {
     assert_eq!(seed.ok(&["members"]).lines().count(), 1 + names.len());
     // Each member can be found by its name and by a pattern.
     for (at, name) in names.iter().enumerate() {
-        let said = seed.ok(&["query", "q", "--node", name, "--timeout", "60s", "--format", "json"]);
+        let said =
+            seed.ok(&["query", "q", "--member", name, "--timeout", "60s", "--format", "json"]);
         let first: Value = serde_json::from_str(said.lines().next().unwrap()).unwrap();
         assert_eq!(first["expected"], json!([name]));
         assert!(said.lines().any(|line| line.contains("\"ack\"")), "{at}: {said}");

@@ -292,7 +292,7 @@ fn members(count: usize) -> String {
         json!({
             "name": format!("n{at:05}"), "address": "127.0.0.1:1", "state": "alive",
             "incarnation": "7", "metadata": {"role": "db", "zone": "a"}, "last_update": "T",
-            "age_ms": at, "last_seen_ms": at, "round_trip_ms": 0.2,
+            "age_ms": at, "last_seen_ms": at, "round_trip_ms": 0.2, "standby": false,
             "paths": {"datagram": null, "stream": null},
         })
     };

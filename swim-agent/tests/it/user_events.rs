@@ -118,7 +118,7 @@ fn unanswered_query_lists_acks_and_times_out() {
     let done = said.last().unwrap();
     assert_eq!((&done["acks"], &done["answers"]), (&2.into(), &0.into()));
     assert_eq!(done["missing"], serde_json::json!(["n1", "n3"]));
-    let args = ["query", "load", "--node", "n4", "--no-ack", "--timeout", "300ms"];
+    let args = ["query", "load", "--member", "n4", "--no-ack", "--timeout", "300ms"];
     let quiet = succeeded(&agents[1].run_until_answered(&args));
     assert!(quiet.contains("0 acks, 0 answers") && quiet.contains("no answer from n4"), "{quiet}");
 }
@@ -138,7 +138,7 @@ fn declined_query_ends_early_with_the_reason() {
         assert_eq!((&done["declined"]["n3"], &done["answers"]), (&reason.into(), &0.into()));
         assert_eq!((&done["missing"], &done["gone"]), (&json!([]), &json!({})));
         println!("{name}: 4 declined after {} ms", done["after_ms"]);
-        let printed = agents[0].ok(&["query", name, "--timeout", "5m", "--node", "n2"]);
+        let printed = agents[0].ok(&["query", name, "--timeout", "5m", "--member", "n2"]);
         assert!(printed.contains("declined  n2  (") && printed.contains(words), "{printed}");
         assert!(printed.contains("; 1 declined"), "{printed}");
     }
@@ -149,9 +149,17 @@ fn declined_query_ends_early_with_the_reason() {
 fn unmatched_query_fails_and_names_unknown_members() {
     let agent = Agent::start("n1", &["--event-handler", "query:q=echo yes"]);
     assert_fails(&agent.run(&["query", "q", "--meta", "nokey=."]), 1, "no live member matches");
-    assert_fails(&agent.run(&["query", "q", "--node", "nobody"]), 1, "matches: \"nobody\"");
-    let partly =
-        agent.run(&["query", "q", "--member", "n1", "--node", "no\u{1b}body", "--timeout", "60s"]);
+    assert_fails(&agent.run(&["query", "q", "--member", "nobody"]), 1, "matches: \"nobody\"");
+    let partly = agent.run(&[
+        "query",
+        "q",
+        "--member",
+        "n1",
+        "--member",
+        "no\u{1b}body",
+        "--timeout",
+        "60s",
+    ]);
     assert!(partly.status.success() && stdout(&partly).contains("1 ack, 1 answer in"));
     let said = stderr(&partly);
     assert!(said.contains("not queried") && said.contains(r"no\u{1b}body"), "{said}");
@@ -171,7 +179,7 @@ fn monitor_shortens_long_payloads() {
 #[test]
 fn query_does_not_wait_for_killed_members() {
     let mut agents = cluster_with_deaths(&["--event-handler", "query:slow=sleep 600"]);
-    let args = ["query", "slow", "--node", "n4", "--node", "n3", "--timeout", "10m"];
+    let args = ["query", "slow", "--member", "n4", "--member", "n3", "--timeout", "10m"];
     let mut query = Process::start(agents[0].command(&args));
     until("both members have sent an ack", || query.stdout().lines().count() == 2);
     agents[3].process.kill();
@@ -214,7 +222,7 @@ fn invalid_input_is_rejected_in_one_line() {
         (&["query", "q", "--timeout", "5"], 2, "'5'"),
         (&["query", "q", "--timeout", "2h"], 2, "'2h'"),
         (&["query", "q", "--relay", "9"], 2, "9"),
-        (&["query", "q", "--node", ""], 1, "0 bytes"),
+        (&["query", "q", "--member", ""], 1, "0 bytes"),
         (&["query", "q", "--nod", "x"], 2, "'--nod'"),
         (&["query"], 2, "NAME"),
         (&["event"], 2, "NAME"),

@@ -55,6 +55,24 @@ async fn end_of_an_isolation_drops_only_the_dead() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn host_is_back_only_with_its_keys() {
+    let network = Network::new();
+    let (_nodes, catalogs) = cluster(&network, 2).await;
+    catalogs[0].deregister("web").await.unwrap();
+    network.cut(address(1), address(2));
+    // Both reap the other, and drop its keys.
+    sleep(700 * SECOND).await;
+    network.set_delay(address(2), SECOND / 10);
+    network.heal_all();
+    until(|| {
+        assert_eq!(catalogs[0].instances("web").len(), 1);
+        !catalogs[0].summary().stale
+    })
+    .await;
+    assert_eq!(healthy(&catalogs[0]), ["n2"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn new_service_inherits_no_maintenance() {
     let catalog = alone().await;
     catalog.configure(vec![Service::new("web", 80)]).await.unwrap();

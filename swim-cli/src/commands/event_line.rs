@@ -174,7 +174,8 @@ mod tests {
     #[test]
     fn event_is_printed_on_one_line() {
         let data = r#"{"type":"died","name":"n\n2","address":"127.0.0.1:1","old_state":"suspect",
-            "state":"dead","incarnation":"7","by":"n1","reason":"suspicion_expired","time":"T"}"#;
+            "state":"dead","incarnation":"7","by":"n1","reason":"suspicion_expired","time":"T",
+            "changed":{}}"#;
         let line = anstream::adapter::strip_str(&to_text(data).unwrap()).to_string();
         assert_eq!(
             line,
@@ -186,7 +187,7 @@ mod tests {
     fn terminal_gets_the_whole_cause_of_top() {
         let data = r#"{"type":"died","name":"n2","address":"127.0.0.1:1","old_state":"suspect",
             "state":"dead","incarnation":"8","by":"n1","reason":"crashed",
-            "time":"2026-11-24T12:00:01.123Z"}"#;
+            "time":"2026-11-24T12:00:01.123Z","changed":{}}"#;
         let text = super::to_screen(data, 80).unwrap();
         assert!(text.ends_with("suspect -> dead\n      (crashed, reported by n1)"), "{text}");
         assert_eq!(super::EventLine::parse(data).unwrap().details, "n2  crashed, reported by n1");
@@ -196,7 +197,7 @@ mod tests {
     #[test]
     fn joined_member_is_new_only_for_people() {
         let data = r#"{"type":"joined","name":"b","address":"127.0.0.1:1","old_state":null,
-            "state":"alive","incarnation":"8","by":null,"reason":"rumor","time":"T"}"#;
+            "state":"alive","incarnation":"8","by":null,"reason":"rumor","time":"T","changed":{}}"#;
         assert!(to_text(data).unwrap().ends_with("  - -> alive (rumor)"));
         let line = super::to_text(data, Reader::Person).unwrap();
         assert!(line.ends_with("  new -> alive (learned by gossip)"), "{line}");

@@ -229,7 +229,7 @@ mod tests {
         let body: MembersBody = serde_json::from_str(
             r#"{"members":[{"name":"n1","address":"127.0.0.1:1","state":"alive","incarnation":"7",
             "metadata":{"role":"web","zone":"a"},"last_update":"T","age_ms":61000,"last_seen_ms":1500,"round_trip_ms":0.25,
-            "paths":{"datagram":null,"stream":{"state":"failing","age_ms":3,"why":"refused"}}}]}"#,
+            "standby":false,"paths":{"datagram":null,"stream":{"state":"failing","age_ms":3,"why":"refused"}}}]}"#,
         )
         .unwrap();
         assert_eq!(

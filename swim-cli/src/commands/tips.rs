@@ -46,6 +46,7 @@ const TIPS: &[(&str, &str, &str)] = &[
     ("swim monitor", "-log-level -log-json", "this command prints events; the agent logs to its standard error"),
     ("swim event", "-node -member -tag -service", "all members get an event; `swim query` selects members"),
     ("swim event", "-coalesce", "leave it out, because events are never merged"),
+    ("swim query", "-node", "use --member NAME"),
     ("swim query", "-tag", "use --meta K=REGEX"),
     ("swim query", "-relay-factor", "use --relay N"),
     ("swim query", "-wait", "use --timeout TIME"),

@@ -140,7 +140,7 @@ fn member_behind_a_nat_passes_on_a_leave_after_a_missed_restart() {
 }
 
 #[test]
-fn moved_member_can_leave_before_it_is_admitted() {
+fn moved_member_sends_no_leave_before_its_admission() {
     let mut cluster = Cluster::new((0..SIZE).map(config));
     let mut other = config(2);
     (other.name, other.seeds) = ("other".into(), Vec::new());
@@ -149,7 +149,10 @@ fn moved_member_can_leave_before_it_is_admitted() {
     // The seed finds another agent at the old address, and waits for the next join request.
     cluster.run(SECOND / 100);
     assert_eq!(cluster.nodes[SEED].members().get("n2").unwrap().address, addr(2));
+    // It cannot know that it is no clone. The failure of its former process is found as usual.
     cluster.nodes[moved].leave(cluster.now);
     cluster.run(SECOND / 100);
-    assert_eq!(state_at_seed(&cluster, "n2"), MemberState::Left);
+    assert_eq!(state_at_seed(&cluster, "n2"), MemberState::Alive);
+    cluster.run(30 * SECOND);
+    assert_eq!(state_at_seed(&cluster, "n2"), MemberState::Dead);
 }

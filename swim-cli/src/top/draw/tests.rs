@@ -387,7 +387,7 @@ fn cause_of_a_death_fits_80_columns() {
         let event = json!({
             "type": "died", "name": name, "address": "10.100.200.123:7946", "old_state": "suspect",
             "state": "dead", "incarnation": "7", "by": "n1", "reason": reason,
-            "time": "2026-11-24T12:00:00.123Z",
+            "time": "2026-11-24T12:00:00.123Z", "changed": {},
         });
         state.on_event(EventLine::parse(&event.to_string()).unwrap());
     }
