@@ -142,8 +142,12 @@ class PublicApi(unittest.TestCase):
         self.assertEqual(signatures.changes(*pruned), ["upper::Handle: impl From"])
 
     def test_only_open_structs_gain_fields(self) -> None:
-        today = edited(RELEASED, ("pub size", "pub more: u8, pub size"), ("pub low", "pub up: u8, pub low"))
-        apis = (exemptions.with_open_structs(api(it), ["upper::Settings"]) for it in (RELEASED, today))
+        today = edited(
+            RELEASED, ("pub size", "pub more: u8, pub size"), ("pub low", "pub up: u8, pub low")
+        )
+        apis = (
+            exemptions.with_open_structs(api(it), ["upper::Settings"]) for it in (RELEASED, today)
+        )
         passed, report = semver_checks.compare(*apis)
         self.assertFalse(passed)
         self.assertIn("Limits.up", report)

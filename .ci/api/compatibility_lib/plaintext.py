@@ -54,7 +54,7 @@ class Site:
 
     def check_config(self, program: Path, expected: int) -> None:
         for agent in self.agents:
-            command = [program, "check-config", self.file(agent, "toml")]
+            command = [str(program), "check-config", str(self.file(agent, "toml"))]
             done = subprocess.run(command, env=environment(agent.env), capture_output=True)
             if done.returncode != expected:
                 raise Failure(f"check-config ends with {done.returncode}: {done.stderr!r}")

@@ -30,7 +30,7 @@ def without_hidden(api: Json) -> Json:
 
 
 def places(api: Json, module: int = 0, prefix: str = "") -> Iterator[tuple[str, Ids, int]]:
-    """Yields each path of an item, member or implemented trait, the list that has it, and its ID."""
+    """Yields each path of an item, member or implemented trait, its list, and its ID."""
     ids = api["index"][str(module)]["inner"]["module"]["items"]
     for entry in children(api, ids):
         use = entry["inner"].get("use")

@@ -33,7 +33,9 @@ def migrate_sample(today: Path, version: str, folder: Path, faketime: Path) -> N
                 wait(f"the reason of {id} stays", lambda: f"because of {id}" in services(owner))
             added.append(id := f"added-{len(added)}")
             owner.swim("service", "add", id)
-            send(owner, "POST", "/v1/services/maintenance", id=id, on=True, reason=f"because of {id}")
+            send(
+                owner, "POST", "/v1/services/maintenance", id=id, on=True, reason=f"because of {id}"
+            )
             send(owner, "POST", "/v1/maintenance", on=True, reason=sample.MAINTENANCE)
             has_host_maintenance = True
             owner.end()

@@ -17,7 +17,9 @@ from stored_files_lib import sample
 
 
 @contextmanager
-def copied(program: Path, version: str, folder: Path, faketime: Path | None) -> Iterator[tuple[Lab, Agent, Agent]]:
+def copied(
+    program: Path, version: str, folder: Path, faketime: Path | None
+) -> Iterator[tuple[Lab, Agent, Agent]]:
     """Yields a lab with a copy of the sample, its running peer, and its owner, not started yet.
 
     Stored members and reports expire. With the library `faketime`, the agents' clocks go on from
