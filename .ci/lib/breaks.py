@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import re
 import tomllib
 from collections.abc import Collection
-from fnmatch import fnmatchcase
 from typing import Literal
 
 from lib.cargo import ROOT
@@ -27,7 +27,7 @@ def accepted(kind: Kind, changed: Collection[str]) -> set[str]:
         if entry["step"] not in steps:
             raise SystemExit(f"error: the changelog lacks this step of {FILE}: {entry['step']}")
         for pattern in entry.get(kind, []):
-            names = {name for name in changed if fnmatchcase(name, pattern)}
+            names = {name for name in changed if re.fullmatch(pattern, name)}
             if not names:
                 raise SystemExit(f"error: {FILE} accepts {pattern}, which has not changed")
             found |= names

@@ -67,6 +67,12 @@ def paths(api: Json) -> set[str]:
     return {path for path, _, _ in places(api)}
 
 
+def numbered_variants(api: Json) -> set[str]:
+    """Returns the paths of the variants whose numbers are written out."""
+    items = ((path, api["index"][str(id)]["inner"]) for path, _, id in places(api))
+    return {path for path, inner in items if inner.get("variant", {}).get("discriminant")}
+
+
 def without(api: Json, unwanted: Collection[str]) -> Json:
     """Returns an API without these paths. A member also goes from the other paths of its type."""
     api = copy.deepcopy(api)
