@@ -88,6 +88,19 @@ async fn newcomer_of_a_cut_off_seed_marks_its_answers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn survivor_takes_over_no_doubt() {
+    let (mut hosts, [seed, survivor, parked]) = Hosts::cluster("survivor", 20 * SECOND).await;
+    seed.node.leave().await.unwrap();
+    parked.node.leave().await.unwrap();
+    let seed = hosts.start(1).await;
+    until(|| {
+        assert!(is_sure(&survivor));
+        is_sure(&seed)
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn complete_peer_ends_the_wait_for_keys() {
     let (mut hosts, [_seed, host]) = Hosts::cluster("confirmed", 5 * SECOND).await;
     let _without_services = hosts.start_without_services(3).await;
