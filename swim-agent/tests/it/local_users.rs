@@ -141,13 +141,30 @@ fn no_route_shows_other_users_a_secret() {
 
 #[test]
 fn consul_writes_lets_other_users_register() {
-    for (setting, expected) in [("", [405; 3]), ("consul_writes = true", [200, 200, 403])] {
+    for (setting, expected) in [("", [405; 3]), ("consul_writes = true", [200; 3])] {
         let Some(site) = Site::start("users-consul", setting) else { return };
         let put =
             |path| status(&site.consul, &format!("PUT /v1/agent/{path}"), r#"{"Name": "web"}"#);
         let paths = ["service/register", "check/pass/service:job", "maintenance?enable=true"];
         assert_eq!(paths.map(put), expected, "{setting}");
     }
+}
+
+#[test]
+fn check_has_only_the_rights_of_other_users() {
+    let settings = "consul_listen = ['127.0.0.1:0']\nconsul_writes = true";
+    let agent =
+        Agent::start("a", &["--config", &crate::common::file("users-check.toml", settings)]);
+    let banner = agent.process.stdout();
+    let consul = banner.lines().find_map(|it| it.strip_prefix("consul: ")).unwrap();
+    let service = serde_json::json!({"Name": "web", "Check": {
+        "HTTP": format!("http://{}/v1/metadata", agent.http), "Method": "PUT", "Interval": "1s",
+        "Header": {"Content-Type": ["application/json"]}, "Body": r#"{"set": {"role": "x"}}"#,
+    }});
+    let request = "PUT /v1/agent/service/register";
+    read_all(send_on(TcpStream::connect(consul).unwrap(), request, &service.to_string()));
+    until("the check is refused", || agent.get("/v1/services").to_string().contains("403"));
+    assert!(!agent.ok(&["members"]).contains("role"));
 }
 
 #[test]

@@ -8,6 +8,7 @@ use hyper::header::{
 };
 use hyper::{Method, StatusCode, Uri};
 use percent_encoding::{AsciiSet, percent_encode};
+use swim_util::right::CHECK_HEADER;
 use url::Url;
 
 use super::tls::Tls;
@@ -118,6 +119,7 @@ impl Request {
             .uri(format!("{}{query}", uri.path()))
             .header(HOST, uri.authority().map_or("", |authority| authority.as_str()))
             .header(USER_AGENT, "swim-check")
+            .header(CHECK_HEADER, "1")
             .header(ACCEPT, "*/*")
             .header(CONNECTION, "close");
         let body = self.options.body.clone().unwrap_or_default();
