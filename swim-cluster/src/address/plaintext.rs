@@ -4,6 +4,8 @@
 
 use std::net::SocketAddr;
 
+use swim_node::stored::{Place, Standing, Stored};
+
 use crate::builder::Settings;
 use crate::discovery::Lookup;
 use crate::error::SpawnError;
@@ -19,6 +21,12 @@ impl Settings {
 /// Checks an address that such a node would bind.
 pub(crate) fn check_bind(address: SocketAddr) -> Result<(), SpawnError> {
     if is_loopback(&address) { Ok(()) } else { Err(SpawnError::Plaintext) }
+}
+
+/// Checks the members that such a node would contact after its restart.
+pub(crate) fn check_stored(stored: &Stored) -> Result<(), SpawnError> {
+    let expected = |it: &&Place| matches!(it.standing, Standing::Live | Standing::Dead);
+    stored.members.values().filter(expected).try_for_each(|it| check_bind(it.address))
 }
 
 /// Fails the lookup of a seed that such a node must not contact. Its streams would leave the host

@@ -46,6 +46,22 @@ async fn no_way_to_the_network_starts() {
     }
 }
 
+#[tokio::test]
+async fn remembered_member_is_no_way_to_the_network() {
+    if !enter_network() {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let on_network = |name| node(name).bind(on_host()).allow_plaintext(true);
+    let seed = on_network("seed").spawn().await.unwrap();
+    let builder = on_network("a").data_dir(folder.path()).join([seed.local_addr().to_string()]);
+    let before = builder.spawn().await.unwrap();
+    before.joined().await.unwrap();
+    before.stop_for_restart().await.unwrap();
+    let spawned = node("a").data_dir(folder.path()).spawn().await;
+    assert!(matches!(spawned, Err(SpawnError::Plaintext)), "{spawned:?}");
+}
+
 #[test]
 fn check_names_both_remedies() {
     let error = node("a").bind(on_host()).check().unwrap_err().to_string();
