@@ -54,6 +54,13 @@ impl Bind {
         if let Self::Address(address) = self { Some(*address) } else { None }
     }
 
+    pub(crate) fn port(&self) -> u16 {
+        match self {
+            Self::Address(address) => address.port(),
+            Self::Interface(_, port) | Self::Network(_, port) => *port,
+        }
+    }
+
     pub(crate) fn apply(&self, builder: NodeBuilder) -> NodeBuilder {
         match self {
             Self::Address(address) => builder.bind(*address),

@@ -9,6 +9,7 @@ use swim_cluster::internal::file;
 /// The CRC-32 of `deploy/swim.toml`, in this release and in 0.10.0. An upgrade of the package
 /// leaves the older example in place.
 const EXAMPLES: [u32; 2] = [0x5c25_c647, 0x1b3c_00c8];
+const KEYS: [&str; 5] = ["cluster", "name", "join", "bind", "keyring_file"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Author {
@@ -46,7 +47,14 @@ pub(super) fn line(key: &str, value: impl Into<Value>) -> String {
     format!("{key} = {}", value.into().to_string().replace('\x7f', r"\u007f"))
 }
 
+pub(super) fn key(line: &str) -> &str {
+    line.split_once(" = ").map_or("", |(key, _)| key)
+}
+
+/// The order is fixed, so that equal settings give an equal file.
 pub(super) fn text(lines: &[String]) -> String {
+    let mut lines = lines.to_vec();
+    lines.sort_by_key(|line| KEYS.iter().position(|it| *it == key(line)));
     with_header(&String::from_iter(lines.iter().map(|line| format!("{line}\n"))))
 }
 

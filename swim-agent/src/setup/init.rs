@@ -5,7 +5,7 @@
 
 use std::fs::File;
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{self, Path, PathBuf};
 
 use clap::{ArgGroup, ValueHint};
@@ -49,7 +49,7 @@ pub(crate) struct Args {
     /// Write both files into this folder.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     dir: Option<PathBuf>,
-    /// Replace the configuration of an earlier run. With an invitation, replace the keyring too.
+    /// Change the settings of an earlier run. With an invitation, replace the keyring too.
     #[arg(long)]
     replace: bool,
 }
@@ -65,12 +65,16 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let author = config_file::author(&config).map_err(cannot_read(&config))?;
     let keeps_config = author == Author::User || author == Author::Init && !args.replace;
     let kept_files = keeps_config.then(|| config.clone()).into_iter();
-    let declared = Declared::read(&Vec::from_iter(kept_files.chain(folders.further_config())))?;
+    let mut declared = Declared::read(&Vec::from_iter(kept_files.chain(folders.further_config())))?;
     if declared.has_certificates {
         let why = "this host is configured for certificates, and `swim init` sets up a shared key";
         return Err(Failure::Usage(why.to_owned()));
     }
 
+    let mut inherited = Vec::new();
+    if author == Author::Init && args.replace {
+        inherited = inherit(args, &config, &mut declared)?;
+    }
     let keyring = declared.keyring_file.clone().unwrap_or_else(|| folders.keyring());
     let old_keys = match read_keys(&keyring) {
         Err(_) if args.replace && invitation.is_some() => None,
@@ -102,7 +106,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         return Err(refusal(&folders, &lines, author, keeps_config));
     }
 
-    let text = config_file::text(&missing);
+    let text = config_file::text(&[missing, inherited].concat());
     let writes_config =
         !keeps_config && !file::read(&config, 1).is_ok_and(|old| old == text.as_bytes());
     if let Some(keys) = &new_keys {
@@ -126,6 +130,26 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         done(writes_config, &config),
         folders.start_command(new_keys.is_some() || writes_config)
     ))
+}
+
+/// Returns the lines of an earlier run that this one does not replace, and declares their values.
+fn inherit(args: &Args, config: &Path, declared: &mut Declared) -> Result<Vec<String>, Failure> {
+    let Declared { name, bind, join, .. } = Declared::read(&[config.to_owned()])?;
+    let mut keys = Vec::new();
+    if args.name.is_none() && declared.name.is_none() {
+        declared.name = name;
+        keys.push("name");
+    }
+    if args.bind.is_none() && declared.bind.is_none() {
+        declared.bind = bind;
+        keys.push("bind");
+    }
+    if args.join.is_empty() && args.invitation.is_none() && declared.join.is_none() {
+        declared.join = join;
+        keys.push("join");
+    }
+    let text = std::fs::read_to_string(config).map_err(cannot_read(config))?;
+    Ok(text.lines().filter(|it| keys.contains(&config_file::key(it))).map(String::from).collect())
 }
 
 /// The input of a run.
@@ -178,7 +202,11 @@ impl Request<'_> {
             seeds = join;
         } else if let Some(invitation) = self.invitation {
             // The first host has no seeds, and may get an invitation like all others.
-            let is_first_host = keeps_config && declared.bind.is_some() && self.has_invited_key();
+            let is_first_host = keeps_config
+                && declared
+                    .bind
+                    .as_ref()
+                    .is_some_and(|it| self.has_invited_key() || self.is_seed(it));
             if seeds.is_empty() && !is_first_host {
                 seeds = &invitation.seeds;
             }
@@ -192,7 +220,7 @@ impl Request<'_> {
         if let Some((text, bind)) = bind {
             lines.require(declared.bind.as_ref(), bind, line("bind", &**text));
         } else if declared.bind.is_none()
-            && (!has_route || self.invitation.is_none() && !keeps_config)
+            && (!has_route || self.invitation.is_none() && !keeps_config && !join.is_empty())
         {
             lines.missing.push(line("bind", all_addresses()));
         }
@@ -207,6 +235,16 @@ impl Request<'_> {
     fn has_invited_key(&self) -> bool {
         let both = self.invitation.zip(self.old_keys);
         both.is_some_and(|(invitation, old)| old.get(invitation.keys.primary().id()).is_some())
+    }
+
+    /// Returns whether this host has keys, and the invitation names it as a seed.
+    fn is_seed(&self, bind: &Bind) -> bool {
+        let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+        let is_own = |seed: SocketAddr| {
+            seed.port() == bind.port() && interfaces.iter().any(|it| it.ip() == seed.ip())
+        };
+        let mut seeds = self.invitation.into_iter().flat_map(|it| &it.seeds);
+        self.old_keys.is_some() && seeds.any(|seed| seed.parse().is_ok_and(is_own))
     }
 
     /// Warns of the parts of the invitation that are not used. They may be older or newer than the

@@ -63,9 +63,9 @@ pub(crate) fn run(Args { flags }: Args) -> Result<(), Failure> {
     output::print(&line)
 }
 
-/// Adds the files of `swim init`, unless the flags lead to a keyring.
+/// Adds the files of `swim init`, unless the flags name others.
 fn with_usual_config(mut flags: Flags) -> Result<Flags, Failure> {
-    if flags.get("config").chain(flags.get("keyring_file")).next().is_some() {
+    if flags.get("config").next().is_some() {
         return Ok(flags);
     }
     let mut folders = Folders::usual()?;
@@ -73,6 +73,9 @@ fn with_usual_config(mut flags: Flags) -> Result<Flags, Failure> {
         folders = Folders::Unit;
     }
     if folders.config().try_exists().is_ok_and(|exists| !exists) {
+        if flags.get("keyring_file").next().is_some() {
+            return Ok(flags);
+        }
         return Err(Failure::Usage(format!(
             "there is no {}: run `swim init --cluster NAME` first, or name the agent's files with \
              --config",

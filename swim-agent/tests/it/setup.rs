@@ -97,6 +97,7 @@ fn invited_hosts_join_before_and_after_rotation() {
     let repeated = second.unchanged(|it| it.accept(&old, &[any_port]));
     assert!(repeated.status.success() && stderr(&repeated).contains("older than a rotation"));
     succeeded(&first.unchanged(|it| it.init(&["--cluster=prod"])));
+    succeeded(&first.unchanged(|it| it.accept(&old, &[])));
 
     let new = second.invitation();
     succeeded(&third.accept(&new, &[any_port]));
@@ -173,6 +174,16 @@ fn other_input_needs_replace() {
 }
 
 #[test]
+fn replace_keeps_the_other_settings() {
+    let (invitation, host) = (Host::first("keeping", 1).invitation(), Host::new("keeping-other"));
+    succeeded(&host.accept(&invitation, &["--name=web", "--bind=10.9.0.0/24"]));
+    succeeded(&host.unchanged(|it| it.accept(&invitation, &["--replace"])));
+    let before = host.read("swim.toml");
+    succeeded(&host.init(&["--cluster=test", "--replace"]));
+    assert!(host.read("swim.toml").lines().skip(2).eq(before.lines().skip(2)));
+}
+
+#[test]
 fn edited_file_is_never_replaced() {
     let host = Host::first("edited", 1);
     host.edit("# mine\n");
@@ -232,6 +243,7 @@ fn no_error_quotes_an_invitation() {
     let invitation = first.invitation();
     let line = invitation.trim();
     let (start, end) = (&line[..line.len() - 20], &line[20..]);
+    let data = line.rsplit(':').next().unwrap();
     for (output, code, cause) in [
         (host.accept(start, &[]), 2, "cut off"),
         (host.accept(end, &[]), 2, "cut off"),
@@ -240,6 +252,7 @@ fn no_error_quotes_an_invitation() {
         (host.init(&["--invitation", end]), 1, "not shown"),
         (host.init(&["--invitation", line]), 2, "standard input"),
         (host.init(&[line]), 2, "standard input"),
+        (host.init(&[data]), 2, "standard input"),
         (run(&["agent", &format!("--join={line}")]), 2, "standard input"),
     ] {
         assert_fails(&output, code, cause);

@@ -48,8 +48,7 @@ impl fmt::Display for WatchState {
         f.write_str(match self {
             Self::Watched => "a member keeps a watch open",
             Self::Unwatched => {
-                "no member has opened a watch: there is none, they are older, or a firewall blocks \
-                 the TCP port"
+                "no member has opened a watch: there is none, or a firewall blocks the TCP port"
             }
             Self::Off => "crash evidence is off, or the transport gives none",
             Self::PortClosed(why) => why,
