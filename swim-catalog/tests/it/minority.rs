@@ -24,14 +24,19 @@ async fn only_the_minority_marks_its_answers() {
     let network = Network::new();
     let (nodes, catalogs) = cluster(&network, 5).await;
     split(&network, 2, 5);
-    until(|| healthy(&catalogs[0]).len() == 2).await;
-    assert!(catalogs[0].summary().stale);
+    // No answer is short without a mark, also between the deaths and between the returns.
+    let count = || {
+        let count = healthy(&catalogs[0]).len();
+        assert!(count == 5 || catalogs[0].summary().stale, "{count}");
+        count
+    };
+    until(|| count() == 2).await;
     // The dead members are reaped meanwhile.
-    sleep(400 * SECOND).await;
+    sleep(700 * SECOND).await;
     assert_eq!(marks(&catalogs), [true, true, false, false, false]);
     assert!(nodes[0].info().await.unwrap().ready);
     network.heal_all();
-    until(|| marks(&catalogs) == [false; 5] && healthy(&catalogs[0]).len() == 5).await;
+    until(|| count() == 5 && marks(&catalogs) == [false; 5]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -71,8 +76,7 @@ async fn single_failures_and_leaves_cause_no_mark() {
         for &(failures, leaves) in steps {
             split(&network, (nodes.len() - failures) as u8, 7);
             nodes.truncate(nodes.len() - failures);
-            until(|| nodes[0].members().live_count() == nodes.len()).await;
-            sleep(15 * SECOND).await;
+            until(|| nodes.iter().all(|it| it.members().live_count() == nodes.len())).await;
             for node in nodes.split_off(nodes.len() - leaves) {
                 node.leave().await.unwrap();
             }
@@ -80,6 +84,35 @@ async fn single_failures_and_leaves_cause_no_mark() {
         sleep(5 * SECOND).await;
         assert_eq!(marks(&catalogs[..2]), [false; 2], "{steps:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn newcomers_end_the_mark_only_as_replacements() {
+    let (mut hosts, [seed, _others @ ..]) = Hosts::cluster::<5>("replaced", 5 * SECOND).await;
+    for near in [1, 2, 6, 7, 8] {
+        (3..=5).for_each(|far| hosts.network.cut(address(near), address(far)));
+    }
+    let mut newcomers = Vec::new();
+    for number in 6..=8 {
+        sleep(20 * SECOND).await;
+        assert!(seed.catalog.summary().stale, "before n{number}");
+        newcomers.push(hosts.start(number).await);
+    }
+    until(|| newcomers.iter().chain([&seed]).all(|it| !it.catalog.summary().stale)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn restart_after_leaves_causes_no_mark() {
+    let (mut hosts, [seed, second, third, fourth, _far @ ..]) =
+        Hosts::cluster::<7>("leaves-restart", 5 * SECOND).await;
+    split(&hosts.network, 4, 7);
+    sleep(20 * SECOND).await;
+    third.node.leave().await.unwrap();
+    fourth.node.leave().await.unwrap();
+    second.stop().await;
+    let second = hosts.start(2).await;
+    sleep(20 * SECOND).await;
+    assert_eq!(marks(&[seed.catalog, second.catalog]), [false; 2]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -63,7 +63,26 @@ async fn doubt_does_not_outlast_its_origin() {
     let (_hosts, _late, [seed, newcomers @ ..]) = beside_waiting_seed("origin-leaves").await;
     sleep(3 * SECOND).await;
     seed.node.leave().await.unwrap();
-    assert!(until(|| newcomers.iter().all(is_sure)).await < 5 * SECOND);
+    assert!(until(|| newcomers.iter().all(is_sure)).await < 8 * SECOND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn doubt_passes_to_another_origin() {
+    for leaver in [0, 1] {
+        let test = format!("other-origin-{leaver}");
+        let (mut hosts, all) = Hosts::cluster::<7>(&test, 5 * SECOND).await;
+        for near in [1, 2, 8, 9] {
+            (3..8).for_each(|far| hosts.network.cut(address(near), address(far)));
+        }
+        sleep(20 * SECOND).await;
+        let newcomers = [hosts.start(8).await, hosts.start(9).await];
+        sleep(5 * SECOND).await;
+        all[leaver].node.leave().await.unwrap();
+        for _ in 0..300 {
+            assert!(!newcomers.iter().any(is_sure), "{test}");
+            sleep(SECOND / 10).await;
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -17,6 +17,7 @@ mod plan;
 mod report;
 mod run;
 mod seeds;
+mod starts;
 
 use std::collections::BTreeSet;
 
