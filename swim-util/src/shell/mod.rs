@@ -1,5 +1,7 @@
 //! Runs a command with the shell of the system, so that all its processes can be ended.
 
+#[cfg(target_os = "linux")]
+pub mod descendants;
 #[cfg(unix)]
 mod unix;
 #[cfg(windows)]

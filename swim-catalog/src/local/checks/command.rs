@@ -4,6 +4,8 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use swim_util::shell;
+#[cfg(target_os = "linux")]
+use swim_util::shell::descendants::{Descendants, Mark};
 use tokio::io::{AsyncRead, AsyncReadExt as _, copy, sink};
 use tokio::time::timeout;
 
@@ -21,7 +23,7 @@ pub(crate) struct Command {
     pub(super) warning_exit_codes: Vec<u8>,
 }
 
-/// Returns how the command has ended, and the start of its output.
+/// Returns how the command has ended, and the start of its output. Dropping the future kills it.
 pub(super) async fn run(text: &str) -> Result<(ExitStatus, String), Failure> {
     // One pipe keeps the order of the output.
     let prefix = if cfg!(unix) { "exec 2>&1\n" } else { "" };
@@ -29,22 +31,29 @@ pub(super) async fn run(text: &str) -> Result<(ExitStatus, String), Failure> {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     // systemd accepts notifications from the agent alone, and logs all others.
     command.env_remove("NOTIFY_SOCKET");
+    #[cfg(target_os = "linux")]
+    let mark = Mark::set(&mut command);
     let (mut child, group) = shell::spawn(command).map_err(|error| Failure::of(&error))?;
+    #[cfg(target_os = "linux")]
+    let descendants = Descendants::of(&child, mark);
     let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
     let (mut output, mut errors) = (Vec::new(), Vec::new());
     let status = {
         let mut pipes = std::pin::pin!(async {
             tokio::join!(read(stdout, &mut output), read(stderr, &mut errors))
         });
-        tokio::select! {
-            _ = &mut pipes => child.wait().await,
-            status = child.wait() => {
-                // Background processes would keep the pipes open, and pile up.
-                drop(group);
-                let _ = timeout(REST_TIME, pipes).await;
-                status
-            }
+        let (status, has_open_pipes) = tokio::select! {
+            _ = &mut pipes => (child.wait().await, false),
+            status = child.wait() => (status, true),
+        };
+        #[cfg(target_os = "linux")]
+        descendants.release();
+        // Background processes would keep the pipes open, and pile up.
+        drop(group);
+        if has_open_pipes {
+            let _ = timeout(REST_TIME, pipes).await;
         }
+        status
     };
     let output = String::from_utf8_lossy(&[output, errors].concat()).into_owned();
     Ok((status.map_err(|error| Failure::NotRun(error.to_string()))?, output))
@@ -68,5 +77,35 @@ mod tests {
         let text = "€".repeat(MAX_OUTPUT);
         let output = run(&format!("printf %s {text}")).await.ok().map(|(_, output)| output);
         assert_eq!(output, Some(text));
+    }
+
+    #[tokio::test]
+    #[cfg(target_os = "linux")]
+    async fn killed_check_loses_its_wrapped_client() {
+        use std::fs::read_to_string;
+
+        async fn eventually<T>(found: impl Fn() -> Option<T>) -> T {
+            let search = async {
+                loop {
+                    match found() {
+                        Some(found) => return found,
+                        None => tokio::time::sleep(Duration::from_millis(20)).await,
+                    }
+                }
+            };
+            timeout(Duration::from_secs(60), search).await.unwrap()
+        }
+
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let path = file.path().to_str().unwrap().replace('\'', r"'\''");
+        let text = format!("timeout 120 sh -c 'echo $$; exec sleep 120' > '{path}'; true");
+        let written = || read_to_string(file.path()).ok()?.strip_suffix('\n')?.parse::<u32>().ok();
+        let client = tokio::select! {
+            _ = run(&text) => panic!("the check has ended"),
+            client = eventually(written) => client,
+        };
+        // A zombie has no command line.
+        let command_line = || read_to_string(format!("/proc/{client}/cmdline")).unwrap_or_default();
+        eventually(|| command_line().is_empty().then_some(())).await;
     }
 }
