@@ -68,7 +68,14 @@ impl Node {
         self.call(move |core, _| core.missing(&name)).await
     }
 
-    /// Returns all such members with their last addresses, and the snapshot of the same moment.
+    /// Returns the members that were pruned without an event, and perhaps other pruned ones.
+    #[doc(hidden)]
+    pub async fn pruned(&self) -> Result<Vec<String>, Stopped> {
+        self.call(|core, _| core.pruned()).await
+    }
+
+    /// Returns all [`missing`](Self::missing) members with their last addresses, and the snapshot
+    /// of the same moment.
     #[doc(hidden)]
     pub async fn all_missing(
         &self,
