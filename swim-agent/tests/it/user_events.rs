@@ -6,8 +6,8 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use crate::common::{
-    Agent, Process, assert_fails, eventually, file, long_suspicions, stderr, stdout, succeeded,
-    swim, text, until,
+    Agent, Process, assert_fails, eventually, file, long_suspicions, stderr, stdout, swim, text,
+    until,
 };
 use serde_json::{Value, json};
 
@@ -106,7 +106,7 @@ fn unanswered_query_lists_acks_and_times_out() {
     // On a busy machine, an ack may miss the timeout.
     let said = eventually("both acks arrive in time", || {
         let started = Instant::now();
-        let said = lines(&succeeded(&agents[1].run_until_answered(&args)));
+        let said = lines(&stdout(&agents[1].run_until_answered(&args)));
         assert!(started.elapsed() >= Duration::from_secs(1));
         (said.last()?["acks"] == 2).then_some(said)
     });
@@ -119,7 +119,9 @@ fn unanswered_query_lists_acks_and_times_out() {
     assert_eq!((&done["acks"], &done["answers"]), (&2.into(), &0.into()));
     assert_eq!(done["missing"], serde_json::json!(["n1", "n3"]));
     let args = ["query", "load", "--member", "n4", "--no-ack", "--timeout", "300ms"];
-    let quiet = succeeded(&agents[1].run_until_answered(&args));
+    let output = agents[1].run_until_answered(&args);
+    assert_fails(&output, 1, "n4: no reply in time, and its handler may still run");
+    let quiet = stdout(&output);
     assert!(quiet.contains("0 acks, 0 answers") && quiet.contains("no answer from n4"), "{quiet}");
 }
 
@@ -127,10 +129,12 @@ fn unanswered_query_lists_acks_and_times_out() {
 fn declined_query_ends_early_with_the_reason() {
     let agents = cluster(&["--event-handler", "query:fails=exit 3"]);
     let started = Instant::now();
-    for (name, reason, words) in
-        [("fails", "failed", "its handler failed"), ("other", "none", "no handler")]
+    for (name, reason, words, code) in
+        [("fails", "failed", "its handler failed", 1), ("other", "none", "no handler", 0)]
     {
-        let said = lines(&agents[0].ok(&["query", name, "--timeout", "5m", "--format", "json"]));
+        let output = agents[0].run(&["query", name, "--timeout", "5m", "--format", "json"]);
+        assert_eq!(output.status.code(), Some(code), "{}", stderr(&output));
+        let said = lines(&stdout(&output));
         let declined: Vec<_> = said.iter().filter(|line| line["type"] == "declined").collect();
         assert_eq!(declined.len(), 4, "{said:?}");
         assert!(declined.iter().all(|line| line["reason"] == reason), "{said:?}");
@@ -138,7 +142,7 @@ fn declined_query_ends_early_with_the_reason() {
         assert_eq!((&done["declined"]["n3"], &done["answers"]), (&reason.into(), &0.into()));
         assert_eq!((&done["missing"], &done["gone"]), (&json!([]), &json!({})));
         println!("{name}: 4 declined after {} ms", done["after_ms"]);
-        let printed = agents[0].ok(&["query", name, "--timeout", "5m", "--member", "n2"]);
+        let printed = stdout(&agents[0].run(&["query", name, "--timeout", "5m", "--member", "n2"]));
         assert!(printed.contains("declined  n2  (") && printed.contains(words), "{printed}");
         assert!(printed.contains("; 1 declined"), "{printed}");
     }
@@ -160,7 +164,7 @@ fn unmatched_query_fails_and_names_unknown_members() {
         "--timeout",
         "60s",
     ]);
-    assert!(partly.status.success() && stdout(&partly).contains("1 ack, 1 answer in"));
+    assert!(partly.status.code() == Some(1) && stdout(&partly).contains("1 ack, 1 answer in"));
     let said = stderr(&partly);
     assert!(said.contains("not queried") && said.contains(r"no\u{1b}body"), "{said}");
 }
@@ -184,7 +188,7 @@ fn query_does_not_wait_for_killed_members() {
     until("both members have sent an ack", || query.stdout().lines().count() == 2);
     agents[3].process.kill();
     agents[2].ok(&["leave"]);
-    assert!(query.wait().success(), "{}", query.stderr());
+    assert_eq!(query.wait().code(), Some(1), "{}", query.stderr());
     let printed = query.stdout();
     for part in ["2 acks, 0 answers", "gone      n4  (", "; n3 is left; n4 is dead"] {
         assert!(printed.contains(part), "{printed}");

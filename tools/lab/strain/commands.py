@@ -55,7 +55,9 @@ def operate(agent: Agent, commands: list[Command], recorder: Recorder) -> None:
         if command.kind == "event":
             recorder.add(Event(*when, command.value or "", outcome, text))
         elif command.kind == "query":
-            error = "" if outcome == "acknowledged" else text or outcome
+            # Missing answers also give the exit code 1. The checker judges those one by one.
+            is_complete = '"type":"done"' in output
+            error = "" if is_complete else text or outcome
             recorder.add(Query(*when, _answers(output), error))
         else:
             subject = f"{command.kind} {command.name}"

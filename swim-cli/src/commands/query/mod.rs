@@ -1,5 +1,8 @@
 //! `swim query`: sends a query and prints the answers as they arrive.
 
+mod batches;
+mod outcome;
+
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,6 +12,7 @@ use swim_admin::routes::query::{QueryLine, QueryRequest};
 use swim_admin::time::millis;
 use swim_util::duration;
 
+use self::outcome::Outcome;
 use crate::client::{Client, Format};
 use crate::commands::{event, members};
 use crate::output;
@@ -17,9 +21,12 @@ use crate::output::failure::{self, Failure};
 /// Time after the timeout of a query in which the agent must finish its response.
 const SUMMARY_TIME: Duration = Duration::from_secs(1);
 
+const AFTER_HELP: &str = "Example: swim query uptime --meta role=^db --timeout 2s
+For a rolling deploy: swim query deploy v42 --batch 25% --timeout 5m";
+
 /// Send a query to members, and print acknowledgements and answers as they arrive.
 #[derive(clap::Args)]
-#[command(after_help = "Example: swim query uptime --meta role=^db --timeout 2s")]
+#[command(after_help = AFTER_HELP)]
 pub struct Args {
     /// Name of the query.
     name: String,
@@ -35,6 +42,10 @@ pub struct Args {
     /// Time for answers, such as 500ms, 5s or 2m.
     #[arg(long, default_value = "5s", value_name = "TIME", value_parser = duration::parse_timeout)]
     timeout: Duration,
+    /// Query this many members at a time, such as 2 or 25%, in the order of their names. Stops
+    /// unless each member of a batch answers. Needs --timeout, which applies to each batch.
+    #[arg(long, value_name = "N|N%", requires = "timeout", value_parser = batches::Size::parse)]
+    batch: Option<batches::Size>,
     /// Do not request acknowledgements.
     #[arg(long)]
     no_ack: bool,
@@ -46,8 +57,10 @@ pub struct Args {
     client: Client,
 }
 
-/// Sends the query, and prints replies until all members have answered or the time is over. Missing
-/// answers are not a failure. A query that matches no live member fails.
+/// Sends the query, and prints replies until all members have answered or the time is over.
+///
+/// # Errors
+/// No live member matches, or a member has not answered for another reason than a missing handler.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let PayloadBody { payload, payload_base64 } = event::read_payload(args.payload.as_deref())?;
     let request = QueryRequest {
@@ -60,39 +73,49 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         ack: Some(!args.no_ack),
         relays: args.relay,
     };
+    if let Some(size) = args.batch {
+        return batches::run(&args.client, request, size);
+    }
+    // With `--meta`, a named member need not be addressed.
+    let mut outcome = Outcome::new(if args.meta.is_empty() { &args.member } else { &[] });
     let mut queried = BTreeSet::new();
     send(&args.client, &request, |line, text| {
         if let QueryLine::Query { expected, .. } = line {
             queried.clone_from(expected);
         }
-        match args.client.format {
-            Format::Json => output::print_json_text(text),
-            Format::Table => match to_text(line) {
-                Some(line) => output::print(&line),
-                None => Ok(()),
-            },
-        }
+        outcome.add(line);
+        print_line(args.client.format, line, text)
     })?;
-    report_not_queried(&args.member, &queried)
+    report_not_queried(&request, &queried)?;
+    outcome.unanswered.retain(|_, why| !why.is_without_handler());
+    outcome.result()
 }
 
-/// Reports the members named by `--member` that the query was not sent to.
+/// Reports the members named by `--member` that `--meta` has left out.
 ///
 /// # Errors
-/// The query was sent to no member.
-fn report_not_queried(named: &[String], queried: &BTreeSet<String>) -> Result<(), Failure> {
-    let not_queried = named.iter().filter(|name| !queried.contains(*name));
+/// The query is for no member.
+fn report_not_queried(request: &QueryRequest, queried: &BTreeSet<String>) -> Result<(), Failure> {
+    let not_queried = request.nodes.iter().filter(|name| !queried.contains(*name));
     let names = not_queried.map(|name| format!("{name:?}")).collect::<Vec<_>>().join(", ");
     if queried.is_empty() {
         let names = if names.is_empty() { names } else { format!(": {names}") };
         return Err(Failure::Failed(format!("no live member matches{names}")));
     }
-    if !names.is_empty() {
+    if !names.is_empty() && !request.meta.is_empty() {
         failure::print_stderr(&format!(
             "not queried, because no live member of that name matches: {names}"
         ));
     }
     Ok(())
+}
+
+/// Prints a line of the response, whose JSON is `text`.
+fn print_line(format: Format, line: &QueryLine, text: &str) -> Result<(), Failure> {
+    match format {
+        Format::Json => output::print_json_text(text),
+        Format::Table => to_text(line).map_or(Ok(()), |line| output::print(&line)),
+    }
 }
 
 /// Sends the query, and calls `on_line` with every line of the response, parsed and as text.
