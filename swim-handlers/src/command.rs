@@ -24,6 +24,8 @@ use crate::{input, script, shell};
 const SYSTEMD_VARIABLES: [&str; 3] = ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"];
 /// Bytes of output that are read for an answer. No setting allows a larger answer.
 const MAX_OUTPUT: usize = 1 << 20;
+/// Room for one read of the output, in bytes.
+const READ_SIZE: usize = 4_096;
 /// Pause before another attempt to start a command that the process had no resources for.
 const SHORTAGE_PAUSE: Duration = Duration::from_millis(500);
 
@@ -36,23 +38,26 @@ pub struct Surroundings {
     pub data_dir: Option<PathBuf>,
     /// The descriptors that all running commands may hold.
     pub descriptors: usize,
+    /// Time from the death or leave of a member to its `member-reap`.
+    pub failed_retention: Duration,
 }
+
+/// The command could not start, ended with an error, was killed, or gave too large an answer.
+pub(super) struct Failed;
 
 /// Runs one command to its end. Its output is the answer to a query. When `terminate` becomes true,
 /// its processes get SIGTERM.
+///
+/// The timeout of a query does not end the command, which may be halfway through a deploy.
 pub(super) async fn run(
     surroundings: &Surroundings,
     handler: &Handler,
     trigger: &Trigger,
     mut terminate: watch::Receiver<bool>,
     quota: Quota,
-) {
+) -> Result<(), Failed> {
     let started = start(surroundings, handler, trigger, &mut terminate).await;
-    let timeout = match trigger.query() {
-        Some(query) => handler.timeout.min(query.time_left()),
-        None => handler.timeout,
-    };
-    let name = script::name(&handler.command);
+    let (name, timeout) = (script::name(&handler.command), handler.timeout);
     let executed = async {
         let (mut child, group) = started?;
         let stderr = Stderr::new(child.stderr.take(), name, trigger.kind(), quota);
@@ -67,26 +72,29 @@ pub(super) async fn run(
         Err(error) => {
             if trigger.query().is_some() && Shortage::of(&error).is_some() {
                 // The shortage has its own line in the log.
-                return trigger.decline(Decline::Busy);
+                trigger.decline(Decline::Busy);
+                return Ok(());
             }
             warn!(event = trigger.kind(), "event handler {name}: {error}");
             trigger.decline(Decline::Failed);
-            return;
+            return Err(Failed);
         }
     };
-    let Some(query) = trigger.query() else { return };
+    let Some(query) = trigger.query() else { return Ok(()) };
     if output.is_empty() {
         // Empty output is not an answer. Another handler may still answer.
-        return;
+        return Ok(());
     }
     match query.respond(output).await {
         Ok(()) => {}
         Err(RespondError::Refused(error)) => {
             warn!(query = &*query.event().name, "event handler {name}: {error}");
             trigger.decline(Decline::Failed);
+            return Err(Failed);
         }
         Err(error) => debug!("event handler {name}: its answer was not sent: {error}"),
     }
+    Ok(())
 }
 
 /// Starts a command. During a shortage it waits, and the later events wait behind it in their
@@ -182,9 +190,12 @@ async fn communicate(
     };
     let read = async {
         while let Some(pipe) = &mut stdout {
+            output.reserve(READ_SIZE);
             let count = pipe.read_buf(&mut output).await?;
-            // Reads beyond the limit, so that a larger answer is rejected and not truncated.
-            if count == 0 || output.len() > MAX_OUTPUT {
+            // Keeps one byte beyond the limit, so that a larger answer is rejected and not
+            // truncated. The rest is read too, because a closed pipe would end the command.
+            output.truncate(MAX_OUTPUT + 1);
+            if count == 0 {
                 stdout = None;
             }
         }

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use crate::script;
 use crate::trigger::Trigger;
 
 /// Time limit of a command until the settings give it theirs.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Number of filters that the label of a handler shows.
+const LABELLED_FILTERS: usize = 3;
 
 /// A command and the events that trigger it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,6 +101,19 @@ impl Handler {
     /// Returns true if a filter names this kind.
     pub(crate) fn wants(&self, kind: &str) -> bool {
         self.filters.iter().any(|filter| filter.kind == kind)
+    }
+
+    /// Returns its script and its filters, as in `./reload (service:web)`. It has no secret.
+    pub(crate) fn label(&self) -> String {
+        let text = |EventFilter { kind, name }: &EventFilter| match name {
+            Some(name) => format!("{kind}:{name}"),
+            None => kind.clone(),
+        };
+        let mut filters = Vec::from_iter(self.filters.iter().take(LABELLED_FILTERS).map(text));
+        if self.filters.len() > LABELLED_FILTERS {
+            filters.push("…".to_owned());
+        }
+        format!("{} ({})", script::name(&self.command), filters.join(","))
     }
 
     /// Returns the name in each filter for services. `None` stands for all services.

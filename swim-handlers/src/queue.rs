@@ -59,6 +59,9 @@ impl Queue {
     /// event was dropped.
     pub(super) fn push(&mut self, number: u64, trigger: &Arc<Trigger>) -> bool {
         let Some(key) = key(trigger) else {
+            if self.others.len() >= MAX_WAITING {
+                self.others.retain(|it| !it.is_expired());
+            }
             let has_room = self.others.len() < MAX_WAITING;
             if has_room {
                 self.others.push_back(Arc::clone(trigger));
@@ -80,6 +83,11 @@ impl Queue {
             _ if waiting >= MAX_MEMBER_EVENTS => self.pop_member_event().is_none(),
             _ => true,
         }
+    }
+
+    /// Returns true if an event of the same member and kind waits.
+    pub(super) fn has_event_like(&self, trigger: &Trigger) -> bool {
+        key(trigger).is_some_and(|key| self.last.contains_key(&key))
     }
 
     pub(super) fn has_room_for_service(&self) -> bool {
@@ -106,12 +114,13 @@ impl Queue {
         Some(trigger)
     }
 
-    /// Returns the next user event or query, if fewer than `max` of their commands run.
+    /// Returns the next user event or query, if fewer than `max` of their commands run. Drops the
+    /// queries before it that have expired.
     pub(super) fn start_other(&mut self, max: usize) -> Option<Arc<Trigger>> {
         if self.running_others >= max {
             return None;
         }
-        let trigger = self.others.pop_front()?;
+        let trigger = std::iter::from_fn(|| self.others.pop_front()).find(|it| !it.is_expired())?;
         self.running_others += 1;
         Some(trigger)
     }

@@ -97,14 +97,20 @@ impl KnownMembers {
         } else {
             self.gone.insert(name.clone());
         }
+        // A successor refutes the suspicion of its predecessor just before the update that reports
+        // the move. That update needs the metadata at the old address.
+        let has_moved = self.members.get(name).is_some_and(|it| it.address != change.address);
+        if has_moved && change.kind == "member-refute" {
+            return;
+        }
         let member = Member { address: change.address, metadata: change.metadata.clone() };
         self.members.insert(name.clone(), member);
         self.file.iter().for_each(BackgroundFile::mark_outdated);
     }
 
     /// Returns the metadata in the last event of a member.
-    pub(super) fn metadata(&self, name: &str) -> BTreeMap<String, String> {
-        self.members.get(name).map(|member| member.metadata.clone()).unwrap_or_default()
+    pub(super) fn metadata(&self, name: &str) -> Option<&BTreeMap<String, String>> {
+        self.members.get(name).map(|member| &member.metadata)
     }
 
     /// Forgets the members that went, because no member event waits or runs any more.
@@ -178,6 +184,22 @@ fn parse(bytes: &[u8]) -> BTreeMap<String, Member> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn refutation_by_a_successor_keeps_the_old_metadata() {
+        let mut known = KnownMembers::default();
+        for (kind, host, role, expected) in [
+            ("member-join", 1, "web", "web"),
+            ("member-refute", 2, "batch", "web"),
+            ("member-update", 2, "batch", "batch"),
+        ] {
+            let (address, state) = (([10, 0, 0, host], 1).into(), MemberState::Alive);
+            let metadata = BTreeMap::from([("role".to_owned(), role.to_owned())]);
+            let change = MemberChange::before_start("a".to_owned(), address, state, metadata);
+            known.add(&MemberChange { kind, ..change });
+            assert_eq!(known.metadata("a").unwrap()["role"], expected, "{kind}");
+        }
+    }
 
     #[test]
     fn bad_entry_loses_no_other_member() {

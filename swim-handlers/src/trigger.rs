@@ -6,7 +6,8 @@ use std::time::SystemTime;
 
 use swim_cluster::kv::{Change, Update};
 use swim_cluster::{
-    Decline, EventKind, MemberEvent, MemberState, Members, ReceivedQuery, UserEvent,
+    Decline, EventKind, MemberEvent, MemberState, MemberView, Members, Reason, ReceivedQuery,
+    UserEvent,
 };
 
 use crate::json::{MemberJson, rfc3339};
@@ -67,57 +68,20 @@ impl ServiceChange {
 }
 
 impl MemberChange {
-    pub(super) fn is_live(&self) -> bool {
-        matches!(self.body.state.as_deref(), Some("alive" | "suspect"))
-    }
-
-    /// Returns the reap of a live member as a leave. `force-leave --prune` skips that state, but
-    /// scripts rely on a leave or a failure after each join.
-    pub(super) fn as_skipped_leave(&self) -> Option<Self> {
-        let was_live = matches!(self.body.old_state.as_deref(), Some("alive" | "suspect"));
-        if self.kind != "member-reap" || !was_live {
-            return None;
-        }
-        let mut leave = Self { kind: "member-leave", ..self.clone() };
-        leave.body.kind = EventKind::Left.as_str();
-        leave.body.state = Some(MemberState::Left.to_string());
-        Some(leave)
-    }
-
-    /// Returns a change of the address as a failure and a join. Serf's members never move, so its
-    /// scripts expect these.
-    pub(super) fn as_serf_events(&self) -> Option<[Trigger; 2]> {
-        let old = self.body.old_address.filter(|_| self.kind == "member-update")?;
-        let failed = Self { kind: "member-failed", address: old, ..self.clone() };
-        let joined = Self { kind: "member-join", ..self.clone() };
-        Some([failed, joined].map(|change| Trigger::Member(Box::new(change))))
-    }
-}
-
-impl Trigger {
-    /// Returns `None` for events that trigger no handlers.
-    pub(super) fn of_member(event: MemberEvent, members: &Members) -> Option<Self> {
+    /// Returns `None` for events that trigger no handlers. `last` is the metadata in the member's
+    /// event before this one.
+    pub(super) fn of_event(
+        event: MemberEvent,
+        members: &Members,
+        last: Option<&BTreeMap<String, String>>,
+    ) -> Option<Self> {
         let (kind, address) = (filter_name(event.kind)?, event.address);
         // The own leave races with the stop of the handlers, so they would get it only sometimes.
         if event.kind == EventKind::Left && event.name == members.local().name {
             return None;
         }
-        let member = members.views().get(&event.name);
-        let metadata = member.map(|it| it.to_info().metadata).unwrap_or_default();
-        let body = event.into();
-        Some(Self::Member(Box::new(MemberChange { kind, address, metadata, body })))
-    }
-
-    pub(super) fn of_update(
-        Update { member, version, changes, .. }: Update,
-    ) -> impl Iterator<Item = Self> {
-        let trigger = move |change: Change| KeyChange {
-            member: member.clone(),
-            version,
-            key: change.key().to_owned(),
-            change: Some(change),
-        };
-        changes.into_iter().map(move |change| Self::Key(Box::new(trigger(change))))
+        let metadata = metadata_at(&event, members.views().get(&event.name), last);
+        Some(Self { kind, address, metadata, body: event.into() })
     }
 
     /// Creates the event of a member that entered `state` before this agent started.
@@ -145,7 +109,83 @@ impl Trigger {
             changed: BTreeMap::new(),
             time: rfc3339(SystemTime::now()),
         };
-        Self::Member(Box::new(MemberChange { kind, address, metadata, body }))
+        Self { kind, address, metadata, body }
+    }
+
+    pub(super) fn is_live(&self) -> bool {
+        matches!(self.body.state.as_deref(), Some("alive" | "suspect"))
+    }
+
+    /// Returns true for the death or leave of a member that was live or unknown.
+    pub(super) fn is_departure(&self) -> bool {
+        let was_gone = matches!(self.body.old_state.as_deref(), Some("dead" | "left"));
+        matches!(self.kind, "member-failed" | "member-leave") && !was_gone
+    }
+
+    /// Turns a death or a leave into the reap that follows it now.
+    pub(super) fn into_reap(self, reason: Reason) -> Trigger {
+        let body = MemberJson {
+            kind: EventKind::Forgotten.as_str(),
+            old_address: None,
+            old_state: self.body.state.clone(),
+            state: None,
+            by: None,
+            reason: reason.as_str(),
+            time: rfc3339(SystemTime::now()),
+            ..self.body
+        };
+        let Self { address, metadata, .. } = self;
+        Trigger::Member(Box::new(Self { kind: "member-reap", address, metadata, body }))
+    }
+
+    /// Returns the reap of a live member as a leave. `force-leave --prune` skips that state, but
+    /// scripts rely on a leave or a failure after each join.
+    pub(super) fn as_skipped_leave(&self) -> Option<Self> {
+        let was_live = matches!(self.body.old_state.as_deref(), Some("alive" | "suspect"));
+        if self.kind != "member-reap" || !was_live {
+            return None;
+        }
+        let mut leave = Self { kind: "member-leave", ..self.clone() };
+        leave.body.kind = EventKind::Left.as_str();
+        leave.body.state = Some(MemberState::Left.to_string());
+        Some(leave)
+    }
+
+    /// Returns a change of the address as a failure and a join. Serf's members never move, so its
+    /// scripts expect these. `last` is the metadata that the member had at its old address.
+    pub(super) fn as_serf_events(
+        &self,
+        last: Option<&BTreeMap<String, String>>,
+    ) -> Option<[Trigger; 2]> {
+        let old = self.body.old_address.filter(|_| self.kind == "member-update")?;
+        let metadata = last.cloned().unwrap_or_default();
+        let failed = Self { kind: "member-failed", address: old, metadata, ..self.clone() };
+        let joined = Self { kind: "member-join", ..self.clone() };
+        Some([failed, joined].map(|change| Trigger::Member(Box::new(change))))
+    }
+}
+
+impl Trigger {
+    pub(super) fn of_update(
+        Update { member, version, changes, .. }: Update,
+    ) -> impl Iterator<Item = Self> {
+        let trigger = move |change: Change| KeyChange {
+            member: member.clone(),
+            version,
+            key: change.key().to_owned(),
+            change: Some(change),
+        };
+        changes.into_iter().map(move |change| Self::Key(Box::new(trigger(change))))
+    }
+
+    /// Returns [`MemberChange::before_start`] as a trigger.
+    pub(super) fn before_start(
+        name: String,
+        address: SocketAddr,
+        state: MemberState,
+        metadata: BTreeMap<String, String>,
+    ) -> Self {
+        Self::Member(Box::new(MemberChange::before_start(name, address, state, metadata)))
     }
 
     /// Returns the name of the kind in filters.
@@ -166,6 +206,11 @@ impl Trigger {
             Self::Service(instance) => instance.status == ServiceChange::GONE,
             _ => false,
         }
+    }
+
+    /// Returns true for a query whose sender waits no longer.
+    pub(super) fn is_expired(&self) -> bool {
+        self.query().is_some_and(|query| query.time_left().is_zero())
     }
 
     /// Returns the user event or query, if it is one.
@@ -192,6 +237,31 @@ impl Trigger {
     }
 }
 
+/// Returns the metadata that a member had at an event. Its `listed` record may be ahead of the
+/// event, and even be that of a successor with the same name.
+fn metadata_at(
+    event: &MemberEvent,
+    listed: Option<&MemberView>,
+    last: Option<&BTreeMap<String, String>>,
+) -> BTreeMap<String, String> {
+    let is_new_process = event.kind == EventKind::Joined
+        || event.reason == Reason::Restarted
+        || event.kind == EventKind::Updated && event.old_address.is_some();
+    if let Some(listed) = listed
+        && (listed.incarnation() == event.incarnation || is_new_process || last.is_none())
+    {
+        return listed.to_info().metadata;
+    }
+    let mut metadata = last.cloned().unwrap_or_default();
+    for (key, value) in &event.changed {
+        match value {
+            Some(value) => metadata.insert(key.clone(), value.clone()),
+            None => metadata.remove(key),
+        };
+    }
+    metadata
+}
+
 fn filter_name(kind: EventKind) -> Option<&'static str> {
     Some(match kind {
         EventKind::Joined => "member-join",
@@ -209,21 +279,58 @@ fn filter_name(kind: EventKind) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use swim_cluster::swim_transport::Network;
+    use swim_cluster::{EventItem, Node};
+    use tokio::time::{sleep, timeout};
+
     use super::*;
 
     #[test]
     fn move_is_a_failure_and_a_join_for_serf() {
         let address = ([10, 0, 0, 2], 1).into();
-        let trigger =
-            Trigger::before_start("a".to_owned(), address, MemberState::Alive, BTreeMap::new());
-        let Trigger::Member(mut change) = trigger else { panic!("{trigger:?}") };
+        let [old, new] = ["web", "batch"].map(|it| BTreeMap::from([("role".into(), it.into())]));
+        let mut change = MemberChange::before_start("a".into(), address, MemberState::Alive, new);
         change.kind = "member-update";
-        assert!(change.as_serf_events().is_none());
+        assert!(change.as_serf_events(Some(&old)).is_none());
         change.body.old_address = Some(([10, 0, 0, 1], 1).into());
-        let events = change.as_serf_events().unwrap().map(|trigger| match trigger {
-            Trigger::Member(it) => format!("{} {}", it.kind, it.address),
+        let events = change.as_serf_events(Some(&old)).unwrap().map(|trigger| match trigger {
+            Trigger::Member(it) => format!("{} {} {}", it.kind, it.address, it.metadata["role"]),
             other => panic!("{other:?}"),
         });
-        assert_eq!(events, ["member-failed 10.0.0.1:1", "member-join 10.0.0.2:1"]);
+        assert_eq!(events, ["member-failed 10.0.0.1:1 web", "member-join 10.0.0.2:1 batch"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn late_reader_gets_the_metadata_of_each_event() {
+        let network = Network::new();
+        let start = async |name: &str, host: u8, role: &str| {
+            let transport = network.bind(([10, 0, 0, host], 7946).into()).unwrap();
+            let builder =
+                Node::builder().name(name).transport(transport).metadata([("role", role)]);
+            let node = builder.join((host > 1).then_some("10.0.0.1:7946")).spawn().await.unwrap();
+            sleep(Duration::from_secs(60)).await;
+            node
+        };
+        let reader = start("a", 1, "proxy").await;
+        let first = start("b", 2, "web").await;
+        let mut last = reader.members().views().get("b").unwrap().to_info().metadata;
+        let mut events = reader.events();
+        first.patch_metadata([("role", Some("db".to_owned()))]).await.unwrap();
+        sleep(Duration::from_secs(60)).await;
+        first.abort().await;
+        sleep(Duration::from_secs(60)).await;
+        let _successor = start("b", 3, "batch").await;
+        let mut seen = Vec::new();
+        while let Ok(Some(EventItem::Event(event))) = timeout(Duration::ZERO, events.next()).await {
+            let change = MemberChange::of_event(event, &reader.members(), Some(&last)).unwrap();
+            last = change.metadata;
+            if change.kind != "member-suspect" {
+                seen.push(format!("{} {}", change.kind, last["role"]));
+            }
+        }
+        // The successor may raise its incarnation afterwards.
+        assert_eq!(seen[..3], ["member-update db", "member-failed db", "member-join batch"]);
     }
 }

@@ -9,12 +9,32 @@ use crate::trigger::{KeyChange, ServiceChange, Trigger};
 
 /// Identifies a key or an instance.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Name {
+pub(crate) struct Name {
     pub(super) member: String,
     /// The key, or the ID of the instance.
     pub(super) id: String,
     /// `None` for a key.
-    pub(super) service: Option<String>,
+    pub(crate) service: Option<String>,
+}
+
+impl Name {
+    pub(crate) fn of(trigger: &Trigger) -> Option<Self> {
+        let (member, id, service) = match trigger {
+            Trigger::Key(it) => (&it.member, &it.key, None),
+            Trigger::Service(it) => (&it.member, &it.id, Some(it.service.clone())),
+            _ => return None,
+        };
+        Some(Self { member: member.clone(), id: id.clone(), service })
+    }
+
+    /// Returns the name that sorts before all instances with this member and ID.
+    pub(crate) fn in_first_service(&self) -> Self {
+        Self { service: Some(String::new()), ..self.clone() }
+    }
+
+    pub(crate) fn has_id_of(&self, other: &Self) -> bool {
+        self.member == other.member && self.id == other.id
+    }
 }
 
 /// One line of the file.
@@ -27,12 +47,11 @@ pub(super) struct Item {
 
 impl Item {
     pub(super) fn of(trigger: &Trigger) -> Option<Self> {
-        let (member, id, service, instance) = match trigger {
-            Trigger::Key(it) => (&it.member, &it.key, None, String::new()),
-            Trigger::Service(it) => (&it.member, &it.id, Some(it.service.clone()), it.json.clone()),
-            _ => return None,
+        let instance = match trigger {
+            Trigger::Service(it) => it.json.clone(),
+            _ => String::new(),
         };
-        Some(Self { name: Name { member: member.clone(), id: id.clone(), service }, instance })
+        Some(Self { name: Name::of(trigger)?, instance })
     }
 
     /// Returns about its bytes in memory, where the name is also the key of a map.

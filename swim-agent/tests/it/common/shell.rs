@@ -18,3 +18,13 @@ pub(crate) fn shell_until(condition: &str) -> String {
     let test = std::process::id();
     format!("until {condition}; do kill -0 {test} || exit; sleep 0.05; done")
 }
+
+/// Returns the flag for a handler whose command runs in this directory.
+pub(crate) fn handler(filter: &str, place: &Path, command: &str) -> String {
+    format!("--event-handler={filter}={}", shell_in(place, command))
+}
+
+/// Returns what a command has written to a file so far.
+pub(crate) fn read(path: &Path) -> String {
+    std::fs::read_to_string(path).unwrap_or_default()
+}
