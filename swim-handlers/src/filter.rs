@@ -98,6 +98,11 @@ impl Handler {
         Some(Self { filters: events, input, is_parallel, command, timeout: DEFAULT_TIMEOUT })
     }
 
+    /// Returns a warning if the script cannot run, or was written for Serf and lacks its input.
+    pub fn warning(&self) -> Option<String> {
+        script::inspect(&self.command, self.input != Input::Serf)
+    }
+
     /// Returns true if a filter names this kind.
     pub(crate) fn wants(&self, kind: &str) -> bool {
         self.filters.iter().any(|filter| filter.kind == kind)

@@ -8,8 +8,6 @@ use std::path::{Path, PathBuf};
 
 use swim_util::home;
 
-use crate::filter::{Handler, Input};
-
 /// Programs whose first argument is a script.
 const INTERPRETERS: [&str; 8] = ["sh", "bash", "dash", "python", "python3", "perl", "ruby", "node"];
 /// Words of the shell that can begin a command and are no programs.
@@ -18,17 +16,12 @@ const SHELL_WORDS: &str = ". : alias case cd command echo eval exec exit export 
 /// Bytes of a script in which Serf's variables are looked for.
 const SEARCHED_BYTES: u64 = 64 * 1024;
 
-/// Returns a warning if the script cannot run, or was written for Serf and does not get its input.
-pub fn warning(handler: &Handler) -> Option<String> {
-    inspect(&handler.command, handler.input != Input::Serf)
-}
-
-/// Returns a warning if the script of any other command cannot run.
+/// Returns a warning if the script of a command cannot run.
 pub fn command_warning(command: &str) -> Option<String> {
     inspect(command, false)
 }
 
-fn inspect(command: &str, lacks_serf_input: bool) -> Option<String> {
+pub(crate) fn inspect(command: &str, lacks_serf_input: bool) -> Option<String> {
     // The command is not shown, because it may have a secret.
     let path = match script(command) {
         Some(Err(why)) => return Some(why),
@@ -136,7 +129,7 @@ mod tests {
             ("cd /opt && ./missing", None),
             ("$HOME/missing", None),
         ] {
-            let warning = warning(&handler(text).unwrap());
+            let warning = handler(text).unwrap().warning();
             assert_eq!(warning.is_some(), expected.is_some(), "{text}: {warning:?}");
             assert!(warning.unwrap_or_default().contains(expected.unwrap_or_default()), "{text}");
         }
@@ -150,7 +143,7 @@ mod tests {
             // Only a path that needs no quotes is inspected, and `TMPDIR` may have a space.
             let script = File::open(&path).unwrap();
             let handler = handler(&format!("sh /dev/fd/{}", script.as_raw_fd())).unwrap();
-            assert_eq!(warning(&handler).is_some_and(|it| it.contains("line ends")), is_wrong);
+            assert_eq!(handler.warning().is_some_and(|it| it.contains("line ends")), is_wrong);
         }
     }
 }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use swim_handlers::filter::{self, Filters, Handler};
-use swim_handlers::script;
 
 use crate::settings::document::Entry;
 use crate::settings::hints;
@@ -52,7 +51,7 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Configured> {
     for (index, (Configured { handler, .. }, places)) in handlers.iter().enumerate() {
         report.set_place(&filter_key(index), places.filter.clone().without_value());
         // The command is not shown, because it may have a secret.
-        if let Some(warning) = script::warning(handler) {
+        if let Some(warning) = handler.warning() {
             report.warn(places.command.clone().without_value(), warning);
         }
     }

@@ -15,3 +15,6 @@ pub(crate) mod plaintext;
 pub(crate) mod start;
 pub(crate) mod status;
 pub(crate) mod watch;
+
+/// Default port for datagrams and streams.
+pub const DEFAULT_PORT: u16 = 7946;

@@ -6,17 +6,8 @@ use std::net::SocketAddr;
 
 use swim_node::stored::{Place, Standing, Stored};
 
-use crate::builder::Settings;
 use crate::discovery::Lookup;
 use crate::error::SpawnError;
-
-impl Settings {
-    /// Returns whether the node must stay on loopback. A transport of the program may have its own
-    /// encryption, or be no network at all.
-    pub(crate) fn is_loopback_only(&self) -> bool {
-        self.keys.is_none() && !self.allows_plaintext && !self.has_own_transport
-    }
-}
 
 /// Checks an address that such a node would bind.
 pub(crate) fn check_bind(address: SocketAddr) -> Result<(), SpawnError> {
