@@ -1,4 +1,4 @@
-//! Finds the names of live members as DNS compares them: in any case, and label by label.
+//! Finds the names of live and dead members as DNS compares them: in any case, and label by label.
 //!
 //! Most names are in lower case and share a few domains, so this takes little memory.
 
@@ -18,19 +18,19 @@ fn reversed(domain: &str) -> Vec<u8> {
 }
 
 impl MemberNames {
-    /// Notes that a member has become live, or is no longer.
-    pub(crate) fn set_live(&mut self, name: &str, is_live: bool) {
+    /// Notes that a member has become listed, or is no longer.
+    pub(crate) fn set_listed(&mut self, name: &str, is_listed: bool) {
         let lower_case = name.to_ascii_lowercase();
         if let Some((_, domain)) = lower_case.split_once('.') {
             let count = self.domains.entry(reversed(domain)).or_default();
-            *count = if is_live { *count + 1 } else { *count - 1 };
+            *count = if is_listed { *count + 1 } else { *count - 1 };
             if *count == 0 {
                 self.domains.remove(&reversed(domain));
             }
         }
         if lower_case != name {
             let pair = (lower_case, name.to_owned());
-            if is_live {
+            if is_listed {
                 self.spellings.insert(pair);
             } else {
                 self.spellings.remove(&pair);
@@ -38,10 +38,10 @@ impl MemberNames {
         }
     }
 
-    /// Returns a name with capitals, by its form in lower case.
-    pub(crate) fn spelling(&self, name: &str) -> Option<&str> {
+    /// Returns the names with capitals, by their form in lower case.
+    pub(crate) fn spellings(&self, name: &str) -> impl Iterator<Item = &str> {
         let following = self.spellings.range((name.to_owned(), String::new())..);
-        following.take_while(|(it, _)| it == name).last().map(|(_, spelling)| spelling.as_str())
+        following.take_while(move |(it, _)| it == name).map(|(_, spelling)| spelling.as_str())
     }
 
     /// Returns true if a name has further labels before these, which are in lower case.
@@ -56,18 +56,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_found_while_they_are_live() {
+    fn names_are_found_while_they_are_listed() {
         let mut names = MemberNames::default();
         let found = |names: &MemberNames| {
             ["eu.example", "example", "ample", "a.eu.example"].map(|it| names.has_name_below(it))
         };
-        names.set_live("a.EU.example", true);
-        names.set_live("b.eu.example", true);
-        assert_eq!(names.spelling("a.eu.example"), Some("a.EU.example"));
-        names.set_live("a.EU.example", false);
-        assert_eq!(names.spelling("a.eu.example"), None);
+        names.set_listed("a.EU.example", true);
+        names.set_listed("b.eu.example", true);
+        assert_eq!(names.spellings("a.eu.example").last(), Some("a.EU.example"));
+        names.set_listed("a.EU.example", false);
+        assert_eq!(names.spellings("a.eu.example").last(), None);
         assert_eq!(found(&names), [true, true, false, false]);
-        names.set_live("b.eu.example", false);
+        names.set_listed("b.eu.example", false);
         assert_eq!(found(&names), [false; 4]);
     }
 }

@@ -518,3 +518,35 @@ async fn unusual_messages_get_the_codes_of_rfc_8906() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn dead_member_keeps_its_name() {
+    let network = Network::new();
+    let (nodes, catalogs) = cluster(&network, 3).await;
+    let spawn = async |name: &str, address| {
+        let builder = Node::builder().name(name).transport(network.bind(address).unwrap());
+        builder.join([nodes[0].advertise_addr().to_string()]).spawn().await.unwrap()
+    };
+    let (replaced, left) = (spawn("A.eu", address(4)).await, spawn("left", address(5)).await);
+    let answers = |names: &[&str]| {
+        let asked = |name| ask(&mut responder(&catalogs[0]), name, RecordType::A);
+        let text = |it: Message| format!("{:?} {}", it.response_code, sorted(&it.answers));
+        Vec::from_iter(names.iter().copied().map(asked).map(text))
+    };
+    let names = ["a.eu.node.consul.", "eu.node.consul.", "n3.node.consul.", "left.node.consul."];
+    sleep(5 * SECOND).await;
+    left.leave().await;
+    replaced.abort().await;
+    nodes[2].abort().await;
+    // The second time is after the end of their tombstones.
+    for seconds in [30, 600] {
+        sleep(seconds * SECOND).await;
+        let expected = ["NoError 10.0.0.4", "NoError ", "NoError 10.0.0.3", "NXDomain "];
+        assert_eq!(answers(&names), expected);
+        assert_eq!(records(&catalogs[0], RecordType::A), "10.0.0.1, 10.0.0.2");
+    }
+    let _successor = spawn("successor", (address(4).ip(), 7000).into()).await;
+    nodes[0].force_leave("n3").await.unwrap();
+    sleep(5 * SECOND).await;
+    assert_eq!(answers(&[names[0], names[2]]), ["NXDomain "; 2]);
+}
