@@ -163,7 +163,7 @@ fn one() -> u16 {
     1
 }
 
-pub(crate) fn is_name(text: &str) -> bool {
+fn is_name(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/@".contains(&byte);
     text.starts_with(|first: char| first.is_ascii_alphanumeric() || first == '_')
         && text.len() <= MAX_NAME

@@ -119,12 +119,12 @@ fn no_route_shows_other_users_a_secret() {
     });
     // The rows of a blocking query are kept for later clients.
     let blocking = "GET /v1/health/service/db?index=1&wait=1ms";
-    let filter = format!("GET /v1/health/state/any?filter=Output+contains+{SECRET}");
+    let filter = format!("GET /v1/agent/checks?filter=Output+contains+{SECRET}");
     for request in [blocking, &filter] {
         let stream = TcpStream::connect(&site.consul).unwrap();
         assert!(read_all(send_on(stream, request, "")).contains(SECRET), "{request}");
     }
-    assert!(read_all(send(&site.consul, &filter, "")).ends_with("[]"));
+    assert!(read_all(send(&site.consul, &filter, "")).ends_with("{}"));
     let consul = paths.chain([blocking.to_owned()]).map(|it| (&site.consul, it));
     for (address, request) in own.map(|it| (&site.http, it)).chain(consul) {
         let answer = read_all(send(address, &request, ""));

@@ -245,7 +245,6 @@ impl View {
     }
 
     /// Returns one check that stands for all of an instance, because only its status is published.
-    /// `check_filters` relies on the form of its ID, name and type.
     pub(super) fn service_check<'a>(&self, it: &'a InstanceInfo) -> CheckRow<'a> {
         let (name, reason) = (self.name(it), it.reason.as_deref().unwrap_or_default());
         let row = CheckRow {

@@ -146,7 +146,7 @@ impl Test {
         }
     }
 
-    pub(super) fn holds_for(&self, value: &Value) -> bool {
+    fn holds_for(&self, value: &Value) -> bool {
         match (self, value) {
             (Self::Equals(text), Value::String(it)) => it == text,
             (Self::Equals(text), Value::Number(it)) => it.as_f64() == text.parse().ok(),
