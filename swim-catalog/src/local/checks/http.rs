@@ -60,7 +60,7 @@ impl Response {
     /// they were sent.
     pub(super) fn outcome(&self, request: &Request) -> Outcome {
         let status = format!("HTTP {}", self.status);
-        if self.status.is_redirection() && request.options.fail_on_redirect {
+        if self.status.is_redirection() && request.options.fails_at_3xx() {
             return Err(status);
         } else if self.passes() {
             return Ok(status);
@@ -244,6 +244,19 @@ mod tests {
         let request = request("http://a/");
         assert_eq!(exchange(client, &request, &mut response).await, Ok(()));
         assert_eq!(response.unwrap().status, 204);
+    }
+
+    #[test]
+    fn status_3xx_fails_only_as_in_consul() {
+        for status in [StatusCode::MULTIPLE_CHOICES, StatusCode::FOUND, StatusCode::NOT_MODIFIED] {
+            let (response, mut request) =
+                (Response { status, location: None, body: vec![] }, request("http://a/"));
+            assert!(response.outcome(&request).is_ok());
+            request.options.follow_redirects = true;
+            assert!(response.outcome(&request).is_ok());
+            request.options.warning_statuses = vec![429];
+            assert_eq!(response.outcome(&request), Err(format!("HTTP {status}")));
+        }
     }
 
     #[test]

@@ -74,6 +74,18 @@ pub(super) struct HttpOptions {
     pub(super) warning_statuses: Vec<u16>,
 }
 
+impl HttpOptions {
+    /// Returns true if a last response with a status from 300 to 399 fails the check.
+    ///
+    /// It does in Consul, whose checks have the second pair of settings. A setting of their own
+    /// would keep 0.10.0 from running the stored checks after a rollback.
+    pub(super) fn fails_at_3xx(&self) -> bool {
+        let is_as_in_consul =
+            self.follow_redirects && self.warning_statuses == [StatusCode::TOO_MANY_REQUESTS];
+        self.fail_on_redirect || is_as_in_consul
+    }
+}
+
 /// One request of a run.
 #[derive(Clone, PartialEq, Hash)]
 pub(crate) struct Request {
