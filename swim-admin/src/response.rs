@@ -10,6 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::{Stream, StreamExt as _, stream};
 use serde::Serialize;
 use swim_cluster::swim_transport::internal::blocking;
+use swim_util::input_end::InputEnd;
 use swim_util::json::JsonText;
 use tokio::runtime::Handle;
 
@@ -62,8 +63,20 @@ pub(crate) async fn chunked_json(text: JsonText) -> Result<Response, ApiError> {
     Ok(([("content-type", "application/json")], body).into_response())
 }
 
-/// Responds with server-sent events until the stream ends.
-pub(crate) fn event_stream(events: impl Stream<Item = Event> + Send + 'static) -> Response {
+/// Responds with server-sent events until the stream ends. After the end of the client's input, only
+/// the events that are ready follow.
+pub(crate) fn event_stream(
+    events: impl Stream<Item = Event> + Send + 'static,
+    input_end: InputEnd,
+) -> Response {
+    let events = stream::unfold((Box::pin(events), input_end), async |(mut events, input_end)| {
+        let event = tokio::select! {
+            biased;
+            event = events.next() => event?,
+            () = input_end.wait() => return None,
+        };
+        Some((event, (events, input_end)))
+    });
     let keep_alive = KeepAlive::new().interval(KEEP_ALIVE_INTERVAL);
     ([UNBUFFERED], Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive)).into_response()
 }

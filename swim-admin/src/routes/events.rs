@@ -14,6 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use swim_cluster::{EventItem, EventStream, MemberEvent, UserEvent};
+use swim_util::input_end::InputEnd;
 use swim_util::right::Grant;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -154,6 +155,7 @@ pub(super) fn too_many_streams() -> String {
 pub(crate) async fn events(
     State(admin): Shared,
     Extension(grant): Extension<Grant>,
+    Extension(input_end): Extension<InputEnd>,
     headers: HeaderMap,
     Parameters(EventsQuery { backlog, services }): Parameters<EventsQuery>,
 ) -> Result<Response, ApiError> {
@@ -194,7 +196,7 @@ pub(crate) async fn events(
     let is_event_source = headers.get(header::ACCEPT).is_some_and(|it| it == "text/event-stream");
     let needs_id = is_event_source && last_id.is_none();
     let start = needs_id.then(|| sse::Event::default().id(reader.id()));
-    Ok(event_stream(stream::iter(start).chain(stream::unfold(reader, next_event))))
+    Ok(event_stream(stream::iter(start).chain(stream::unfold(reader, next_event)), input_end))
 }
 
 /// Returns the next positions in both buffers, from an event ID of a stream with services.

@@ -10,7 +10,7 @@ use swim_util::json::JsonText;
 use super::api::{self, Answer, Api};
 use super::bodies::{self, View};
 use super::nearness::Nearness;
-use super::rights::Granted;
+use super::rights::Caller;
 use super::watchers::Topic;
 use crate::view::index::Index;
 use crate::view::listing::{Listing, Listings};
@@ -20,7 +20,7 @@ pub(super) async fn datacenters(State(api): State<Api>, uri: Uri) -> Answer {
     Ok(api::json(bodies::text(json!([api.catalog.node().cluster()]))))
 }
 
-pub(super) async fn nodes(granted: Granted, State(api): State<Api>, uri: Uri) -> Answer {
+pub(super) async fn nodes(caller: Caller, State(api): State<Api>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["near", "node-meta", "filter"])?;
     let body = |policy, view: View| {
         let mut names = view.member_names();
@@ -31,31 +31,31 @@ pub(super) async fn nodes(granted: Granted, State(api): State<Api>, uri: Uri) ->
             move |name: String| Some(json!(view.node(&name, view.member(&name)?.address().ip())));
         Ok(bodies::list(parameters.filter.apply(names.into_iter().filter_map(row))?))
     };
-    api.answer(granted, &parameters, Topic::Members, |index| index.policy, body).await
+    api.answer(caller, &parameters, Topic::Members, |index| index.policy, body).await
 }
 
 pub(super) async fn node(
-    granted: Granted,
+    caller: Caller,
     State(api): State<Api>,
     Path(name): Path<String>,
     uri: Uri,
 ) -> Answer {
-    answer_node(granted, &api, &name, &uri, |rows| bodies::object("ID", rows), Value::Null).await
+    answer_node(caller, &api, &name, &uri, |rows| bodies::object("ID", rows), Value::Null).await
 }
 
 pub(super) async fn node_services(
-    granted: Granted,
+    caller: Caller,
     State(api): State<Api>,
     Path(name): Path<String>,
     uri: Uri,
 ) -> Answer {
-    answer_node(granted, &api, &name, &uri, bodies::list, json!({"Node": null, "Services": null}))
+    answer_node(caller, &api, &name, &uri, bodies::list, json!({"Node": null, "Services": null}))
         .await
 }
 
 /// Answers with a member and its instances, which `collect` puts together.
 async fn answer_node(
-    granted: Granted,
+    caller: Caller,
     api: &Api,
     name: &str,
     uri: &Uri,
@@ -72,11 +72,11 @@ async fn answer_node(
         let services = collect(Box::new(parameters.filter.apply(rows)?));
         Ok(JsonText::object([("Node", bodies::text(node)), ("Services", services)].into_iter()))
     };
-    api.answer(granted, &parameters, Topic::Member(name.to_owned()), Index::all, body).await
+    api.answer(caller, &parameters, Topic::Member(name.to_owned()), Index::all, body).await
 }
 
 /// Lists each service with the tags of its instances.
-pub(super) async fn services(granted: Granted, State(api): State<Api>, uri: Uri) -> Answer {
+pub(super) async fn services(caller: Caller, State(api): State<Api>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["node-meta", "filter"])?;
     let body = |all: Listings, view: View| {
         let (filter, has_criteria) = (parameters.filter.clone(), parameters.has_own_criteria());
@@ -98,16 +98,16 @@ pub(super) async fn services(granted: Granted, State(api): State<Api>, uri: Uri)
         };
         Ok(JsonText::object(all.by_service().filter_map(field)))
     };
-    api.answer(granted, &parameters, Topic::Definitions, Index::all, body).await
+    api.answer(caller, &parameters, Topic::Definitions, Index::all, body).await
 }
 
 pub(super) async fn service(
-    granted: Granted,
+    caller: Caller,
     State(api): State<Api>,
     Path(name): Path<String>,
     uri: Uri,
 ) -> Answer {
     let parameters = api.parameters(&uri, &["tag", "near", "node-meta", "filter"])?;
     let row = |view: &View, it: Listing| bodies::bytes(view.catalog_entry(&it.info()));
-    api.answer_instances(granted, &name, &parameters, row).await
+    api.answer_instances(caller, &name, &parameters, row).await
 }

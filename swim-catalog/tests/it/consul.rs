@@ -9,6 +9,7 @@ use axum::body::Body;
 use axum::http::Request;
 use swim_catalog::{Catalog, Service, consul};
 use swim_cluster::swim_transport::Network;
+use swim_util::input_end::InputEnd;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tower_service::Service as _;
@@ -117,4 +118,18 @@ async fn blocking_and_plain_queries_get_equal_rows() {
         }
         last = plain;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn end_of_input_answers_a_blocking_query() {
+    let (mut router, input_end) = (consul::router(alone().await), InputEnd::default());
+    let index = query(&router, "web", 0).await.unwrap().index;
+    let request = Request::get(format!("/v1/health/service/web?index={index}"));
+    let waiting = router.call(request.extension(input_end.clone()).body(Body::empty()).unwrap());
+    let start = Instant::now();
+    let (response, ()) = tokio::join!(waiting, async {
+        sleep(SECOND).await;
+        input_end.set();
+    });
+    assert_eq!((response.unwrap().status().as_u16(), start.elapsed()), (200, SECOND));
 }
