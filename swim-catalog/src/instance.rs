@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use serde::{Deserialize, Serialize};
 
 use crate::location::Location;
+use crate::priority;
 use crate::status::Status;
 use crate::tagged_address::TaggedAddress;
 
@@ -38,6 +39,11 @@ impl Instance {
     /// Returns true if clients should use the instance.
     pub fn is_healthy(&self) -> bool {
         self.status.is_healthy()
+    }
+
+    /// Returns its [priority](crate::Service::set_priority). The default is 1.
+    pub fn priority(&self) -> u16 {
+        priority::of(&self.metadata)
     }
 }
 
@@ -89,6 +95,17 @@ impl InstanceInfo {
     /// Returns true if clients should use the instance.
     pub fn is_healthy(&self) -> bool {
         self.status.is_healthy()
+    }
+
+    /// Returns its [priority](crate::Service::set_priority). The default is 1.
+    pub fn priority(&self) -> u16 {
+        priority::of(&self.metadata)
+    }
+
+    /// Returns the priority for JSON, which leaves out the default.
+    #[doc(hidden)]
+    pub fn shown_priority(&self) -> Option<u16> {
+        Some(self.priority()).filter(|it| *it != priority::DEFAULT)
     }
 
     /// Returns the instance, if it has an IP address and a port.

@@ -47,6 +47,7 @@ mod labels;
 mod local;
 mod location;
 mod member_names;
+mod priority;
 pub mod prometheus;
 mod record;
 mod service;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::CatalogError;
 use crate::local::checks::Check;
+use crate::priority;
 use crate::tagged_address::TaggedAddress;
 
 /// Maximum bytes of an ID. With the prefix, it fits into a key.
@@ -31,7 +32,7 @@ const NAME_PATTERN: &str = "^[A-Za-z0-9_][A-Za-z0-9_.:/@-]{0,239}$";
 
 /// A service of this member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Definition", into = "Definition")]
+#[serde(try_from = "Definition", into = "Definition")]
 #[non_exhaustive]
 pub struct Service {
     /// Letters, digits and `-_.:/@`. Names that differ only in case are one service.
@@ -97,6 +98,10 @@ struct Definition {
     #[serde(default = "one")]
     #[cfg_attr(feature = "_schemas", schemars(range(min = 1)))]
     weight: u16,
+    /// Clients get only the lowest priority that has a healthy instance. It becomes the metadata
+    /// `swim_priority`. Default: 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    priority: Option<u16>,
     /// The instance is healthy while none of them fails. Without checks, it is while its member
     /// lives.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -122,8 +127,10 @@ impl schemars::JsonSchema for Service {
     }
 }
 
-impl From<Definition> for Service {
-    fn from(definition: Definition) -> Self {
+impl TryFrom<Definition> for Service {
+    type Error = String;
+
+    fn try_from(definition: Definition) -> Result<Self, String> {
         let Definition {
             name,
             id,
@@ -132,6 +139,7 @@ impl From<Definition> for Service {
             tags,
             metadata,
             weight,
+            priority,
             checks,
             tagged_addresses,
         } = definition;
@@ -147,7 +155,13 @@ impl From<Definition> for Service {
         if let Some(address) = address {
             service.set_address(&address);
         }
-        service
+        if let Some(priority) = priority {
+            if service.metadata.contains_key(priority::KEY) && service.priority() != priority {
+                return Err(format!("priority and the metadata {} differ", priority::KEY));
+            }
+            service.set_priority(priority);
+        }
+        Ok(service)
     }
 }
 
@@ -155,7 +169,18 @@ impl From<Service> for Definition {
     fn from(service: Service) -> Self {
         let (port, address) = (service.port(), service.address_text());
         let Service { name, id, tags, metadata, weight, checks, tagged_addresses, .. } = service;
-        Self { name, id, port, address, tags, metadata, weight, checks, tagged_addresses }
+        Self {
+            name,
+            id,
+            port,
+            address,
+            tags,
+            metadata,
+            weight,
+            priority: None,
+            checks,
+            tagged_addresses,
+        }
     }
 }
 
@@ -198,6 +223,7 @@ impl Service {
         "tags",
         "metadata",
         "weight",
+        "priority",
         "checks",
         "tagged_addresses",
     ];
@@ -239,6 +265,17 @@ impl Service {
         (self.port != 0 || !self.may_lack_port).then_some(self.port)
     }
 
+    /// Returns the priority. The default is 1.
+    pub fn priority(&self) -> u16 {
+        priority::of(&self.metadata)
+    }
+
+    /// Sets the priority, as the metadata `swim_priority`. Clients get only the lowest one that has
+    /// a healthy instance, so a higher number makes this instance a backup.
+    pub fn set_priority(&mut self, priority: u16) {
+        self.metadata.insert(priority::KEY.to_owned(), priority.to_string());
+    }
+
     /// Sets the IP address, or else the host name. [`validate`](Self::validate) checks it.
     pub fn set_address(&mut self, address: &str) {
         let in_brackets = address.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
@@ -271,13 +308,16 @@ impl Service {
         })
     }
 
-    /// Checks a service that does not come from the configuration, and so has no privileges.
+    /// Checks a service that does not come from the configuration.
     pub(crate) fn validate_registration(&self) -> Result<(), CatalogError> {
-        if let Some(privilege) = self.checks.iter().find_map(Check::privilege) {
-            let why = format!("a check with {privilege} is allowed only in the configuration file");
-            return Err(CatalogError::Invalid(why));
-        }
-        self.validate()
+        self.refuse_privileges().and_then(|()| self.validate())
+    }
+
+    /// Refuses the checks that only the configuration may have.
+    pub(crate) fn refuse_privileges(&self) -> Result<(), CatalogError> {
+        let Some(privilege) = self.checks.iter().find_map(Check::privilege) else { return Ok(()) };
+        let why = format!("a check with {privilege} is allowed only in the configuration file");
+        Err(CatalogError::Invalid(why))
     }
 
     /// Checks all fields.
@@ -285,6 +325,12 @@ impl Service {
     /// # Errors
     /// The first field that is invalid.
     pub fn validate(&self) -> Result<(), CatalogError> {
+        self.validate_accepted()?;
+        priority::validate(&self.metadata).map_err(CatalogError::Invalid)
+    }
+
+    /// Checks a service that is stored or published. An older release may have accepted it.
+    pub(crate) fn validate_accepted(&self) -> Result<(), CatalogError> {
         let is_text =
             |text: &str, max| (1..=max).contains(&text.len()) && !text.contains(char::is_control);
         let is_pair =

@@ -200,6 +200,9 @@ fn report_error(entry: &Entry<'_>, tried: Result<(), String>, report: &mut Repor
     let Err(why) = tried else { return };
     let why = match secrets::without_value(why).as_str() {
         "expected u16" if entry.key == "warning_statuses" => "expected HTTP statuses".to_owned(),
+        "expected u16" if entry.key == "priority" => {
+            "expected a whole number from 0 to 65535, without quotes".to_owned()
+        }
         "expected u16" => "expected a whole number from 1 to 65535, without quotes".to_owned(),
         "expected u8" if entry.key == "warning_exit_codes" => "expected exit codes".to_owned(),
         "expected u8" => "expected a whole number from 1 to 100, without quotes".to_owned(),

@@ -33,7 +33,8 @@ impl Catalog {
         self.lost_listings(None).map(|it| it.info()).collect()
     }
 
-    /// Returns the healthy instances of a service that clients of DNS get, by the [`Policy`].
+    /// Returns the healthy instances of a service that clients of DNS get: those with the best
+    /// [priority](crate::Service::set_priority), chosen by the [`Policy`].
     pub fn choose(&self, service: &str) -> Vec<Arc<Instance>> {
         let candidates = self.index().candidates(&service.to_ascii_lowercase());
         let selection = Selection { needs_ip: true, needs_port: true, ..Selection::HEALTHY };

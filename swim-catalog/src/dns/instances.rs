@@ -130,7 +130,8 @@ impl Records<'_> {
         let mut data = Vec::with_capacity(SRV_NUMBERS + MAX_NAME);
         for Target { instance, name, offset } in shuffled {
             let port = instance.listing.port.map_or(0, NonZeroU16::get);
-            let numbers = [1, instance.listing.weight, port].map(u16::to_be_bytes);
+            let numbers =
+                [instance.listing.priority, instance.listing.weight, port].map(u16::to_be_bytes);
             data.clear();
             data.extend_from_slice(numbers.as_flattened());
             data.extend_from_slice(name);

@@ -17,6 +17,7 @@ mod kinds;
 mod minority;
 mod newcomers;
 mod outputs;
+mod priorities;
 mod quiet_restarts;
 mod reasons;
 mod removal;

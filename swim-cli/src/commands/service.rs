@@ -101,6 +101,10 @@ struct Definition {
     /// Share of the traffic, for load balancers.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     weight: u16,
+    /// Clients get only the lowest priority that has a healthy instance, so 2 makes a backup
+    /// [default: 1].
+    #[arg(long, value_name = "N")]
+    priority: Option<u16>,
     /// Check that a request to this URL has a status from 200 to 399.
     #[arg(long, value_name = "URL", groups = ["check", "tls"])]
     check_http: Option<String>,
@@ -198,6 +202,9 @@ impl Definition {
         }
         (service.tags, service.weight) = (self.tag.clone(), self.weight);
         service.metadata = self.meta.iter().cloned().collect();
+        if let Some(priority) = self.priority {
+            service.set_priority(priority);
+        }
         service.tagged_addresses = self.tagged_address.iter().cloned().collect();
         let ttl = self.check_ttl.map(Check::ttl);
         let checks = [self.http_check()?, self.tcp_check()?, self.grpc_check()?, ttl];

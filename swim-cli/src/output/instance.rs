@@ -99,7 +99,7 @@ fn name(service: &str, id: &str) -> String {
 }
 
 #[cfg(feature = "catalog")]
-fn reason(InstanceBody { instance, checks, avoided, stale }: &InstanceBody) -> String {
+fn reason(InstanceBody { instance, checks, avoided, stale, .. }: &InstanceBody) -> String {
     use swim_catalog::Status;
 
     if *stale {
