@@ -28,12 +28,30 @@ impl Target {
         labels: &[(&str, &str)],
         metadata: &BTreeMap<String, String>,
     ) -> Self {
-        let valid = |key: &str| key.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
-        let label_of = |key: &str| format!("metadata_{}", valid(key));
-        let metadata = metadata.iter().map(|(key, value)| (label_of(key), value.as_str()));
-        let all = labels.iter().map(|(name, value)| ((*name).to_owned(), *value)).chain(metadata);
-        let labels = all.map(|(name, value)| (format!("__meta_swim_{name}"), value.to_owned()));
-        Self { targets: [address.to_string()], labels: labels.collect() }
+        let label = |(name, value): &(&str, &str)| (format!("__meta_swim_{name}"), (*value).into());
+        let labels = labels.iter().map(label).collect();
+        let pairs = metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        Self { targets: [address.to_string()], labels }.with_pairs("metadata", pairs)
+    }
+
+    fn with_pairs<'a>(
+        mut self,
+        kind: &str,
+        pairs: impl Iterator<Item = (&'a str, &'a str)>,
+    ) -> Self {
+        for (key, value) in pairs {
+            let key = key.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
+            self.labels.insert(format!("__meta_swim_{kind}_{key}"), value.to_owned());
+        }
+        self
+    }
+
+    /// Adds the metadata of an instance's member, as the labels `__meta_swim_member_metadata_KEY`.
+    #[must_use]
+    pub fn with_member_metadata(self, members: &Members) -> Self {
+        let member =
+            self.labels.get("__meta_swim_member").and_then(|it| members.views().get_any(it));
+        self.with_pairs("member_metadata", member.into_iter().flat_map(MemberView::metadata))
     }
 
     /// Returns the target of an instance.
