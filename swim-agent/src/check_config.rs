@@ -68,6 +68,13 @@ fn owner_warning(_keyring: &Path) -> Option<String> {
     None
 }
 
+/// A running agent logs these itself, also for the services that clients register.
+#[cfg(feature = "catalog")]
+fn dns_warnings(settings: &settings::Settings) -> std::collections::BTreeSet<String> {
+    let services = settings.services.iter().filter(|_| !settings.dns_listen.is_empty());
+    services.filter_map(swim_catalog::Service::dns_warning).collect()
+}
+
 /// Checks the files and prints their errors.
 pub(crate) fn run(Args { mut files, format, mut flags }: Args) -> Result<(), Failure> {
     files.extend(flags.get("config").cloned());
@@ -81,6 +88,8 @@ pub(crate) fn run(Args { mut files, format, mut flags }: Args) -> Result<(), Fai
                 loaded.warnings.extend(default_directory::warning(&loaded.settings));
                 let bind = loaded.settings.bind.as_ref();
                 loaded.warnings.extend(bind.and_then(|bind| bind.absence_warning()));
+                #[cfg(feature = "catalog")]
+                loaded.warnings.extend(dns_warnings(&loaded.settings));
                 (Vec::new(), Vec::new(), loaded.warnings)
             }
             Err(Rejected { report, .. }) => {

@@ -288,6 +288,17 @@ impl Service {
         self.host_name.clone().or_else(|| self.address.map(|ip| ip.to_string()))
     }
 
+    /// Returns a warning if DNS has no name for the service, whose name must be one label.
+    #[doc(hidden)]
+    pub fn dns_warning(&self) -> Option<String> {
+        (self.name.contains('.') || self.name.len() > 63).then(|| {
+            format!(
+                "DNS cannot find the service {:?}: use a name of at most 63 bytes, without dots",
+                self.name
+            )
+        })
+    }
+
     /// Returns the ID of the check at this place. The default is the one that Consul gives.
     pub(crate) fn check_id(&self, at: usize) -> String {
         match (&self.checks[at].id, self.checks.len()) {
