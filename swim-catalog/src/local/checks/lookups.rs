@@ -10,6 +10,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{fs, io};
 
+use swim_cluster::internal::musl;
 use swim_transport::internal::boxed;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
@@ -89,6 +90,8 @@ impl Name {
 struct System {
     resolve: fn(&str) -> Found,
     is_local: fn(&str) -> bool,
+    /// Whether a name is looked up without `resolve`.
+    is_replaced: fn(&str) -> bool,
 }
 
 /// The lookups of all checks, or those of a DNS server.
@@ -108,7 +111,7 @@ impl Default for Lookups {
             threads: Arc::new(Semaphore::new(THREADS)),
             slow_threads: Arc::new(Semaphore::new(THREADS_FOR_SLOW_NAMES)),
             hosts_threads: Arc::new(Semaphore::new(THREADS_FOR_HOSTS_FILE)),
-            system: System { resolve, is_local },
+            system: System { resolve, is_local, is_replaced: musl::is_replaced },
         }
     }
 }
@@ -117,7 +120,7 @@ impl Lookups {
     /// Uses this function instead of the system's resolver.
     #[cfg(test)]
     pub(crate) fn with_resolver(resolve: fn(&str) -> Found) -> Self {
-        Self { system: System { resolve, is_local }, ..Self::default() }
+        Self { system: System { resolve, is_local, is_replaced: |_| false }, ..Self::default() }
     }
 
     /// Starts a lookup of `host`, unless there is one.
@@ -145,7 +148,12 @@ impl Lookups {
 
 async fn look_up(name: Arc<Name>, host: String, system: System, _thread: OwnedSemaphorePermit) {
     let started = Instant::now();
-    let found = on_thread("lookup", move || (system.resolve)(&host)).await;
+    let found = if (system.is_replaced)(&host) {
+        let found = musl::look_up(&host, 0).await;
+        found.or_else(|why| check_descriptors().and(Err(Failure::Failed(why))))
+    } else {
+        on_thread("lookup", move || (system.resolve)(&host)).await
+    };
     name.finish(found, started.elapsed() >= SLOW_TIME);
 }
 
@@ -168,13 +176,16 @@ async fn look_up_later(
     Some(())
 }
 
+/// Without a descriptor, a resolver may report that the name does not exist.
+fn check_descriptors() -> Result<(), Failure> {
+    io::pipe().map(drop).map_err(|it| Failure::NotRun(it.to_string()))
+}
+
 fn resolve(host: &str) -> Found {
-    // Without a descriptor, glibc may report that the name does not exist.
-    let has_descriptors = || io::pipe().map(drop).map_err(|it| Failure::NotRun(it.to_string()));
-    has_descriptors()?;
+    check_descriptors()?;
     match (host, 0).to_socket_addrs() {
         Ok(addresses) => Ok(addresses.collect()),
-        Err(error) => has_descriptors().and(Err(Failure::of(&error))),
+        Err(error) => check_descriptors().and(Err(Failure::of(&error))),
     }
 }
 
