@@ -13,6 +13,7 @@ spec:
   selector: {{ include "swim.labels" . }}
   ports:
     - {name: admin, port: 7373, targetPort: admin, protocol: TCP}
-    - {name: dns-udp, port: 53, targetPort: dns-udp, protocol: UDP}
-    - {name: dns-tcp, port: 53, targetPort: dns-tcp, protocol: TCP}
+    # By number, because an upgrade adds only one of two container ports with the same number.
+    - {name: dns-udp, port: 53, targetPort: 8600, protocol: UDP}
+    - {name: dns-tcp, port: 53, targetPort: 8600, protocol: TCP}
 {{- end }}
