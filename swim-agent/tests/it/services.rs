@@ -407,3 +407,55 @@ fn log_warns_of_each_service_without_port() {
     let warnings = log.lines().filter(|it| it.contains("WARN") && it.contains(NO_PORT));
     assert_eq!(warnings.count(), 4, "{log}");
 }
+
+#[test]
+fn backup_is_listed_as_healthy_only_when_needed() {
+    let log = directory("backup-handler").join("log");
+    let config = file("backup.toml", "[[services]]\nname = 'web'\nport = 81\npriority = 2");
+    let handler = format!("--event-handler=service=cat >> {}", quoted(&log));
+    let agent = Agent::start("a", &["--config", &config, "--meta=zone=eu-1", &handler]);
+    agent.ok(&["service", "add", "web", "--id=active", "--port=80", "--priority=0"]);
+    agent.ok(&["service", "add", "db", "--port=5432"]);
+    let healthy = || {
+        let all = agent.json(&["services", "--healthy"])["instances"].take();
+        let show = |it: &Value| format!("{} {}", it["id"].as_str().unwrap(), it["priority"]);
+        Vec::from_iter(all.as_array().unwrap().iter().map(show))
+    };
+    until("all are listed", || statuses(&agent).len() == 3);
+    assert_eq!(healthy(), ["db null", "active 0"]);
+    agent.until_synced();
+    let targets = agent.get("/v1/sd/prometheus?service=web");
+    assert_eq!(targets[1]["labels"]["__meta_swim_member_metadata_zone"], "eu-1");
+    agent.ok(&["service", "maintenance", "active", "on"]);
+    until("the backup takes over", || healthy() == ["db null", "web 2"]);
+    until("it is handled", || {
+        fs::read_to_string(&log).is_ok_and(|it| it.contains(r#""priority":2"#))
+    });
+}
+
+#[test]
+fn name_outside_dns_gets_one_warning() {
+    let config = file("dotted.toml", "[[services]]\nname = 'shop.api'\nport = 80");
+    let dns = format!("--dns-listen=127.0.0.1:{}", free_port());
+    assert!(stderr(&run(&["check-config", &config, &dns])).contains("DNS cannot find"));
+    assert!(!stderr(&run(&["check-config", &config])).contains("DNS"));
+    let (agent, long) = (Agent::start("a", &["--config", &config, &dns]), "x".repeat(64));
+    for (name, id) in [("plain", "a"), ("shop.api", "b"), (&long, "c")] {
+        agent.ok(&["service", "add", name, "--id", id, "--port=80"]);
+    }
+    agent.until_log(&long);
+    assert_eq!(agent.process.stderr().matches("DNS cannot find").count(), 2);
+}
+
+#[test]
+fn half_closed_client_gets_the_existing_keys() {
+    let agent = Agent::start("a", &[]);
+    agent.ok(&["kv", "set", "colour", "green"]);
+    for (path, expected) in [("/v1/kv/watch", "green"), ("/v1/members", "alive")] {
+        let mut stream = TcpStream::connect(&agent.http).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
+        stream.shutdown(std::net::Shutdown::Write).unwrap();
+        assert!(receive(stream).contains(expected), "{path}");
+    }
+}

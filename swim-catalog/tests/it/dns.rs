@@ -535,7 +535,7 @@ async fn dead_member_keeps_its_name() {
     };
     let names = ["a.eu.node.consul.", "eu.node.consul.", "n3.node.consul.", "left.node.consul."];
     sleep(5 * SECOND).await;
-    left.leave().await;
+    left.leave().await.unwrap();
     replaced.abort().await;
     nodes[2].abort().await;
     // The second time is after the end of their tombstones.
@@ -546,7 +546,7 @@ async fn dead_member_keeps_its_name() {
         assert_eq!(records(&catalogs[0], RecordType::A), "10.0.0.1, 10.0.0.2");
     }
     let _successor = spawn("successor", (address(4).ip(), 7000).into()).await;
-    nodes[0].force_leave("n3").await.unwrap();
+    nodes[0].force_leave("n3", false).await.unwrap();
     sleep(5 * SECOND).await;
     assert_eq!(answers(&[names[0], names[2]]), ["NXDomain "; 2]);
 }

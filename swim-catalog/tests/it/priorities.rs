@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use crate::consul_clients::{Client, REGISTER};
 use crate::dns::records;
-use crate::support::{SECOND, alone, cluster, until};
+use crate::support::{SECOND, alone, cluster, node, until};
 
 fn web(id: &str, priority: u16) -> Service {
     let mut service = Service::new("web", 80);
@@ -91,14 +91,15 @@ fn priority_is_stored_only_as_metadata() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_new_invalid_priority_is_refused() {
-    let (catalog, mut service) = (alone().await, Service::new("web", 80));
+    let node = node(&Network::new(), 1, "n1").await;
+    let (catalog, mut service) = (Catalog::start(&node, None).await, Service::new("web", 80));
     service.metadata.insert("swim_priority".to_owned(), "high".to_owned());
     assert!(catalog.register(service).await.unwrap_err().to_string().contains("0 to 65535"));
     let published = json!({
         "name": "web", "port": 80, "status": "passing", "weight": 1,
         "metadata": {"swim_priority": "high"},
     });
-    catalog.node().kv().set(format!("{KEY_PREFIX}web"), published.to_string()).await.unwrap();
+    node.kv().set(format!("{KEY_PREFIX}web"), published.to_string()).await.unwrap();
     sleep(SECOND).await;
     assert_eq!(catalog.choose("web")[0].priority(), 1);
 }
