@@ -51,7 +51,12 @@ async fn end_of_an_isolation_drops_only_the_dead() {
     network.heal_all();
     let gone = watch.next().await.unwrap();
     assert_eq!((gone.instance.member.as_str(), gone.is_gone), ("n5", true));
-    assert_eq!((healthy(&catalogs[5]).len(), catalogs[5].summary().stale), (5, false));
+    // The mark of a minority lasts until the keys of the returned members can have arrived.
+    let marked = until(|| {
+        assert_eq!(healthy(&catalogs[5]).len(), 5);
+        !catalogs[5].summary().stale
+    });
+    assert!(marked.await <= 4 * SECOND);
 }
 
 #[tokio::test(start_paused = true)]
