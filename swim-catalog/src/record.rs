@@ -8,8 +8,9 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use swim_cluster::MemberView;
-use swim_cluster::kv::Snapshot;
+use swim_cluster::kv::{MAX_VALUE, Snapshot};
 
+use crate::error::CatalogError;
 use crate::instance::InstanceInfo;
 use crate::location::Location;
 use crate::service::Service;
@@ -101,6 +102,18 @@ pub(crate) fn encode(service: &Service, status: Status, reason: &Reason) -> Vec<
 /// Returns the value by which a service counts for the size limits.
 pub(crate) fn encode_plain(service: &Service) -> Vec<u8> {
     encode(service, Status::Passing, &Reason::default())
+}
+
+/// Refuses a service that does not fit into one value. No setting raises that limit.
+pub(crate) fn check_record_size(service: &Service) -> Result<(), CatalogError> {
+    match encode_plain(service).len() {
+        ..=MAX_VALUE => Ok(()),
+        len => Err(CatalogError::Invalid(format!(
+            "the service {:?} has {len} bytes, above the limit of {MAX_VALUE} for one service: \
+             shorten its tags, metadata or tagged addresses",
+            service.id()
+        ))),
+    }
 }
 
 /// Reads a key of a member. Returns `None` unless it is a valid service.

@@ -459,3 +459,16 @@ fn half_closed_client_gets_the_existing_keys() {
         assert!(receive(stream).contains(expected), "{path}");
     }
 }
+
+#[test]
+fn error_of_a_size_names_its_own_limit() {
+    let pairs = String::from_iter((0..64).map(|it| format!("k{it} = '{}'\n", "v".repeat(500))));
+    let tags = format!("tags = ['{}']", "t".repeat(40_000));
+    let large = format!("[[services]]\nname = 'large'\n{tags}\n[services.metadata]\n{pairs}");
+    let many = String::from_iter((0..4_097).map(|it| format!("[[services]]\nname = 's{it}'\n")));
+    for (text, cause) in [(large, "the service \"large\" has"), (many, "at most 4096 services")] {
+        let output = run(&["check-config", &file("sizes.toml", &text)]);
+        assert_fails(&output, 2, cause);
+        assert!(!stderr(&output).contains("kv_member_limit"));
+    }
+}
