@@ -14,7 +14,7 @@ pub(super) const INFO: &str = "name address address_reason bind_address http_add
     members.* members_held max_members allow updates_waiting events_waiting queries_open \
     streams_open join_attempts unanswered_seeds.* silent_seeds view_hash convergence.* standstill.* \
     last_shortage.* members_missing.* members_awaited.* members_stale.* data_dir_problems \
-    unbound_addresses doubt kv_lag_ms services.*";
+    unbound_addresses doubt starved_ms kv_lag_ms services.*";
 pub(super) const PROBLEM: &str = "severity text";
 /// The agent has a list of its own for these.
 pub(super) const SETTINGS: &str = "*";
@@ -23,7 +23,7 @@ pub(super) const MEMBER: &str = "name address state standby incarnation last_upd
     unreachable_since last_seen_ms round_trip_ms paths.datagram.* paths.stream.*";
 /// Lacks tags, metadata, and all text of checks.
 pub(super) const INSTANCE: &str = "service id member member_address address host port weight \
-    status host_maintenance avoided stale checks.kind checks.status";
+    priority status host_maintenance avoided stale checks.kind checks.status";
 pub(super) const INCIDENT: &str = "time type name by reason state incarnation address old_address \
     probe.pings_ms probe.asked_ms probe.relays.* probe.stream.* probe.silence";
 /// Lacks the changes of metadata.

@@ -1,5 +1,7 @@
 //! The throttle of a node that lacks CPU time.
 
+use std::time::Duration;
+
 use swim_core::{GossipMessage, MemberState, MemberUpdate, Options};
 
 use crate::support::lone::{Lone, claim, ping};
@@ -83,4 +85,17 @@ fn throttle_ends_without_refutations() {
     lone.run(22.0);
     let dead = (1..=60).filter(|&member| lone.state(member) == Some(MemberState::Dead));
     assert_eq!(Vec::from_iter(dead), Vec::from_iter(1..=SUSPECTS));
+}
+
+#[test]
+fn throttled_time_is_counted() {
+    let seconds = |late_ms, round_trip_ms| {
+        let mut lone = with_suspects(late_ms, round_trip_ms);
+        lone.run(60.0);
+        lone.protocol.throttled_time(swim_core::Time::ZERO + Duration::from_secs(3_600)).as_secs()
+    };
+    assert_eq!(seconds(0, 100), 0);
+    // Ten probe intervals after the second suspect, and five after the last late wake-up.
+    assert!((14..=15).contains(&seconds(60, 100)), "{}", seconds(60, 100));
+    assert!(seconds(60, 1) < seconds(60, 100));
 }

@@ -39,6 +39,9 @@ pub(crate) struct Throttle {
     had_suspects: bool,
     trouble_until: Time,
     until: Time,
+    /// The last time at which the throttling was started or extended, and its sum up to then.
+    renewed: Option<Time>,
+    earlier_time: Duration,
     /// Negative if the last timer has sent more than was left.
     messages_left: i64,
     pub(crate) next_refill: Time,
@@ -47,11 +50,22 @@ pub(crate) struct Throttle {
 impl Throttle {
     /// Ends the throttling after a prompt ack. The caller may merely fire timers on a coarse tick.
     #[inline]
-    pub(crate) fn record_round_trip(&mut self, round_trip: Duration, config: &Config) {
+    pub(crate) fn record_round_trip(&mut self, now: Time, round_trip: Duration, config: &Config) {
         if self.last_late.is_some() && round_trip < config.probe_timeout / PROMPT {
             self.last_late = None;
-            self.until = Time::ZERO;
+            self.until = self.until.min(now);
         }
+    }
+
+    /// Returns the last time at which the throttling was started or extended, and its end.
+    #[inline]
+    pub(crate) fn last_span(&self) -> Option<(Time, Time)> {
+        Some((self.renewed?, self.until))
+    }
+
+    /// Returns all time under the throttle.
+    pub(crate) fn time(&self, now: Time) -> Duration {
+        self.earlier_time + self.renewed.map_or(Duration::ZERO, |at| now.min(self.until).since(at))
     }
 
     /// Makes the timers that wait for the budget due at once.
@@ -68,6 +82,11 @@ impl Throttle {
 }
 
 impl<P: Profile> Engine<P> {
+    #[inline]
+    pub(crate) fn throttle(&self) -> &Throttle {
+        &self.detection.throttle
+    }
+
     /// Returns true if this node is throttled. Call it once for each wake-up, before timers fire.
     #[inline]
     pub(crate) fn update_throttle(&mut self, now: Time) -> bool {
@@ -101,6 +120,7 @@ impl<P: Profile> Engine<P> {
             if now >= throttle.until {
                 throttle.messages_left = BURST;
             }
+            (throttle.earlier_time, throttle.renewed) = (throttle.time(now), Some(now));
             throttle.until = now + interval * LATE_INTERVALS;
         }
     }

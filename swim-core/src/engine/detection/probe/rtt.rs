@@ -111,7 +111,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.cx.stats.round_trips += 1;
         let rtt = self.cx.table.rtt(member);
         let round_trip = now.since(sent);
-        self.detection.throttle.record_round_trip(round_trip, &self.cx.config);
+        self.detection.throttle.record_round_trip(now, round_trip, &self.cx.config);
         // A delayed packet must not move the coordinates.
         let usual = rtt.usual().map_or(round_trip, |usual| round_trip.min(usual));
         // An ack that may have waited for a pause of the member must not lengthen the timeouts.
