@@ -259,6 +259,12 @@ impl Kv {
         self.node.outputs.kv_view.clone()
     }
 
+    /// Signals each new [view](Self::views), except those in which only members have changed.
+    #[doc(hidden)]
+    pub fn key_changes(&self) -> watch::Receiver<()> {
+        self.node.outputs.key_changes.clone()
+    }
+
     /// Waits until the node has joined, and has fetched the data that another member had then.
     /// Copies above a [limit](Limits) are not awaited.
     ///

@@ -137,6 +137,9 @@ impl Services {
             }
         }));
         let catalog = started.await.map_err(|error| failed(error.into()))?;
+        if ports.dns.bound.is_empty() && ports.consul.bound.is_empty() {
+            catalog.serve_no_members();
+        }
         catalog.set_policy(policy).await;
         catalog.limit_checks(shares.checks);
         let configured = catalog.configure(settings.services.clone()).await;

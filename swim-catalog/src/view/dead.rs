@@ -137,6 +137,13 @@ impl Dead {
         self.restored.values().flatten().filter(|it| !self.hosts.contains_key(&it.member))
     }
 
+    /// Returns true if no dead member has an instance, now or in the file.
+    pub(super) fn is_empty(&self) -> bool {
+        self.list.len() == 0
+            && self.restored.is_empty()
+            && self.file.as_ref().is_none_or(BackgroundFile::is_restored)
+    }
+
     /// Returns the keys that the next run needs.
     pub(super) fn to_stored(&self) -> impl Iterator<Item = Arc<StoredKey>> + use<> {
         let unlisted = Vec::from_iter(self.unlisted().cloned());

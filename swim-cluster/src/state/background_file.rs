@@ -105,6 +105,11 @@ impl BackgroundFile {
         self.0.state.send_modify(|state| state.phase = Phase::Idle);
     }
 
+    /// Returns true after [`mark_restored`](Self::mark_restored).
+    pub fn is_restored(&self) -> bool {
+        self.0.state.borrow().phase != Phase::Unread
+    }
+
     /// Notes that the contents have changed.
     pub fn mark_outdated(&self) {
         self.0.state.send_if_modified(|state| !std::mem::replace(&mut state.is_outdated, true));
