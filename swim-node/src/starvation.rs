@@ -15,8 +15,10 @@ const INTERVALS: u32 = 5;
 const CALM_TIME: Duration = Duration::from_secs(30);
 
 /// The recent use of the throttle.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Starvation {
+    /// [`INTERVALS`] of the configured length.
+    limit: Duration,
     /// The first and the last renewal of the present row.
     renewals: Option<(Time, Time)>,
     throttled_until: Time,
@@ -25,11 +27,16 @@ pub(crate) struct Starvation {
 }
 
 impl Starvation {
+    pub(crate) fn new(probe_interval: Duration) -> Self {
+        let limit = probe_interval * INTERVALS;
+        Self { limit, renewals: None, throttled_until: Time::ZERO, since: None }
+    }
+
     /// Follows the throttle after timers have fired, and logs the start of an episode.
     #[inline]
     pub(crate) fn follow(&mut self, env: &Env) {
         if let Some((renewed, until)) = env.protocol.last_throttling()
-            && self.record(renewed, until, env.protocol.config().probe_interval)
+            && self.record(renewed, until)
         {
             log!(
                 WARN,
@@ -40,15 +47,14 @@ impl Starvation {
     }
 
     /// Returns true if an episode begins.
-    fn record(&mut self, renewed: Time, until: Time, probe_interval: Duration) -> bool {
+    fn record(&mut self, renewed: Time, until: Time) -> bool {
         if self.lasted(renewed).is_none() {
             self.since = None;
         }
-        let limit = probe_interval * INTERVALS;
-        let row = self.renewals.filter(|(_, last)| renewed.since(*last) <= limit);
+        let row = self.renewals.filter(|(_, last)| renewed.since(*last) <= self.limit);
         let first = row.map_or(renewed, |(first, _)| first);
         (self.renewals, self.throttled_until) = (Some((first, renewed)), until);
-        let begins = self.since.is_none() && renewed.since(first) > limit;
+        let begins = self.since.is_none() && renewed.since(first) > self.limit;
         if begins {
             self.since = Some(first);
         }
@@ -71,20 +77,20 @@ mod tests {
     /// Renews the throttle at these seconds. Returns those at which an episode begins.
     fn episodes(starvation: &mut Starvation, seconds: impl IntoIterator<Item = u32>) -> Vec<u32> {
         let at = |second| Time::ZERO + SECOND * second;
-        let begins = |second: &u32| starvation.record(at(*second), at(second + 5), SECOND);
+        let begins = |second: &u32| starvation.record(at(*second), at(second + 5));
         seconds.into_iter().filter(begins).collect()
     }
 
     #[test]
     fn busy_seconds_are_no_episode() {
-        let mut starvation = Starvation::default();
+        let mut starvation = Starvation::new(SECOND);
         assert_eq!(episodes(&mut starvation, [10, 11, 20, 21, 30, 35]), []);
         assert_eq!(starvation.lasted(Time::ZERO + SECOND * 36), None);
     }
 
     #[test]
     fn episode_ends_after_30_calm_seconds() {
-        let mut starvation = Starvation::default();
+        let mut starvation = Starvation::new(SECOND);
         assert_eq!(episodes(&mut starvation, (10..=20).chain(50..=60)), [16]);
         let lasted = |second| starvation.lasted(Time::ZERO + SECOND * second);
         assert_eq!([lasted(94), lasted(95)], [Some(SECOND * 84), None]);
