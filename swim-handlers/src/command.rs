@@ -80,11 +80,8 @@ pub(super) async fn run(
             return Err(Failed);
         }
     };
-    let Some(query) = trigger.query() else { return Ok(()) };
-    if output.is_empty() {
-        // Empty output is not an answer. Another handler may still answer.
-        return Ok(());
-    }
+    let Trigger::Query(query, Some(answer)) = trigger else { return Ok(()) };
+    let Some(output) = answer.add(handler.names_query(query.name()), output) else { return Ok(()) };
     match query.respond(output).await {
         Ok(()) => {}
         Err(RespondError::Refused(error)) => {

@@ -127,6 +127,11 @@ impl Handler {
         self.filters.iter().filter(|it| it.kind == "service").map(|it| it.name.as_deref())
     }
 
+    /// Returns true if a filter is `query:NAME` with this name.
+    pub(crate) fn names_query(&self, name: &str) -> bool {
+        self.filters.iter().any(|it| it.kind == "query" && it.name.as_deref() == Some(name))
+    }
+
     /// Returns whether an event triggers the command.
     pub(crate) fn matches(&self, trigger: &Trigger) -> bool {
         let is_known = self.input != Input::Serf || !UNKNOWN_TO_SERF.contains(&trigger.kind());

@@ -84,7 +84,7 @@ fn to_json(trigger: &Trigger) -> Vec<u8> {
         }
         Trigger::Service(instance) => Ok(instance.json.clone().into_bytes()),
         Trigger::User(event) => serde_json::to_vec(&json::user_event("user", event)),
-        Trigger::Query(query) => serde_json::to_vec(&json::user_event("query", query.event())),
+        Trigger::Query(query, _) => serde_json::to_vec(&json::user_event("query", query.event())),
     };
     // This cannot fail: `serde_json` rejects only maps whose keys are not text.
     text.unwrap_or_default()

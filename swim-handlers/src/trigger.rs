@@ -10,6 +10,7 @@ use swim_cluster::{
     UserEvent,
 };
 
+use crate::answer::Answer;
 use crate::json::{MemberJson, rfc3339};
 
 /// An event or a query that can trigger handlers.
@@ -19,7 +20,8 @@ pub(crate) enum Trigger {
     Key(Box<KeyChange>),
     Service(Box<ServiceChange>),
     User(UserEvent),
-    Query(ReceivedQuery),
+    /// It has an answer once its handlers are known.
+    Query(ReceivedQuery, Option<Box<Answer>>),
 }
 
 /// A member event, with the metadata that the member had then. Its command may run much later.
@@ -195,7 +197,7 @@ impl Trigger {
             Self::Key(_) => "kv",
             Self::Service(_) => "service",
             Self::User(_) => "user",
-            Self::Query(_) => "query",
+            Self::Query(..) => "query",
         }
     }
 
@@ -218,13 +220,13 @@ impl Trigger {
         match self {
             Self::Member(_) | Self::Key(_) | Self::Service(_) => None,
             Self::User(event) => Some(event),
-            Self::Query(query) => Some(query.event()),
+            Self::Query(query, _) => Some(query.event()),
         }
     }
 
     pub(super) fn query(&self) -> Option<&ReceivedQuery> {
         match self {
-            Self::Query(query) => Some(query),
+            Self::Query(query, _) => Some(query),
             _ => None,
         }
     }

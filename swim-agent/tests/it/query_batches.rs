@@ -100,3 +100,18 @@ fn recipe_keeps_a_broken_version_in_maintenance() {
     assert!(deploy("good").status.success());
     until("both hosts serve", || statuses() == ["passing", "passing"]);
 }
+
+#[test]
+fn logging_handler_hides_no_failure() {
+    let place = directory("batches-logger");
+    let wait = shell_until("[ -e logged ]");
+    let deploy =
+        handler("query:q", &place, &format!("{wait}; test $(cat) = good && echo deployed"));
+    let logger = handler("query", &place, "echo seen | tee logged");
+    let [a, _b] = group(["a", "b"], &[&deploy, &logger]);
+    let output = a.run(&["query", "q", "bad", "--batch=1", "--timeout=1m", "--format=json"]);
+    assert_fails(&output, 1, "a: its handler failed");
+    assert_eq!(summary(&stdout(&output)), json!([[], ["a"], ["b"]]));
+    assert_eq!(a.ok(&["query", "q", "good", "--timeout=1m"]).matches("deployed").count(), 2);
+    assert_eq!(a.ok(&["query", "other", "--timeout=1m"]).matches("seen").count(), 2);
+}
