@@ -106,6 +106,11 @@ impl Retries {
         self.failing
     }
 
+    /// Returns the removals whose commands run, or will run again.
+    pub(super) fn removals(&self) -> impl Iterator<Item = &Arc<Trigger>> {
+        self.items.values().map(|it| &it.latest).filter(|it| it.is_removal())
+    }
+
     /// Returns true if a command for the item runs, or will run again.
     pub(super) fn has(&self, name: &Name) -> bool {
         self.items.contains_key(name)

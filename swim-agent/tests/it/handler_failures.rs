@@ -6,7 +6,8 @@ use std::fs;
 use rustix::process::Signal;
 
 use crate::common::{
-    Agent, assert_fails, directory, eventually, handler, read, shell_until, until,
+    Agent, assert_fails, directory, eventually, file, handler, handler_table, read, shell_in,
+    shell_until, until,
 };
 use crate::metrics::get;
 
@@ -103,4 +104,22 @@ fn failed_event_is_counted_and_not_retried() {
     let is_counted = |info: &serde_json::Value| info["counters"]["handler_failures"] == 1;
     let info = eventually("it is counted", || Some(agent.get("/v1/info")).filter(is_counted));
     assert_eq!(info["failing_handlers"], serde_json::json!([]));
+}
+
+#[test]
+fn repaired_handler_gets_the_failed_removal() {
+    let place = directory("handler-repaired");
+    let write = |end: &str| {
+        let command = shell_in(&place, &format!("echo $SWIM_SERVICE_STATUS >> {end}"));
+        file("repaired.toml", &handler_table(&command, "filter = 'service:web'"))
+    };
+    let broken = write("old; test $SWIM_SERVICE_STATUS != gone");
+    let agent = Agent::start("a", &["--config", &broken]);
+    agent.ok(&["service", "add", "web", "--port=80"]);
+    until("it is handled", || read(&place.join("old")) == "passing\n");
+    agent.ok(&["service", "rm", "web"]);
+    until("the removal has failed", || failures(&agent) > 0);
+    write("new");
+    agent.ok(&["reload"]);
+    until("the removal is repeated", || read(&place.join("new")) == "gone\n");
 }
