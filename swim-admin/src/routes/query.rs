@@ -7,15 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
+use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use futures_util::stream;
+use futures_util::{FutureExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::swim_core::{MemberId, UserEvent, UserQuery};
 use swim_cluster::{Answers, Decline, MemberState, Pattern, Query, Reply};
+use swim_util::input_end::InputEnd;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time;
 
@@ -150,6 +152,7 @@ pub(crate) fn describe() -> Operation {
 /// Responds with the answers until all members have answered or the query has timed out.
 pub(crate) async fn query(
     State(admin): Shared,
+    Extension(input_end): Extension<InputEnd>,
     LargeBody(request): LargeBody<QueryRequest>,
 ) -> Result<Response, ApiError> {
     let permit = admin.queries.clone().try_acquire_owned();
@@ -169,6 +172,7 @@ pub(crate) async fn query(
         deadline: arrived + timeout + LOCAL_ANSWER_TIME,
         first_line: Some(QueryLine::Query { name, expected }),
         is_done: false,
+        input_end,
         _permit: permit,
     };
     let headers = [(header::CONTENT_TYPE, "application/x-ndjson")];
@@ -199,6 +203,10 @@ pub fn pattern(budget: &mut Budget, text: &str) -> Result<Pattern, String> {
     Ok(Box::new(move |value| regex.is_match(value)))
 }
 
+/// Pause between two empty lines for a client whose input has ended. Only a failed write shows that
+/// it has gone, and frees its permit.
+const PROBE_INTERVAL: Duration = Duration::from_millis(200);
+
 /// State of one response. The permit is released when the client has gone.
 struct AnswerReader {
     answers: Answers,
@@ -212,6 +220,7 @@ struct AnswerReader {
     first_line: Option<QueryLine>,
     /// Whether the last line has been sent.
     is_done: bool,
+    input_end: InputEnd,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -221,11 +230,16 @@ async fn next_line(mut reader: AnswerReader) -> Option<(Result<Bytes, Infallible
     }
     let line = match reader.first_line.take() {
         Some(line) => Some(line),
-        None => match time::timeout(KEEP_ALIVE_INTERVAL, reader.next_reply()).await {
-            Ok(reply) => Some(reader.reply_line(reply)),
-            // An empty line keeps the connection open.
-            Err(_) => None,
-        },
+        None => {
+            let input_end = reader.input_end.clone();
+            // An empty line keeps the connection open, and shows whether the client has gone.
+            tokio::select! {
+                biased;
+                reply = reader.next_reply() => Some(reader.reply_line(reply)),
+                () = time::sleep(KEEP_ALIVE_INTERVAL) => None,
+                () = input_end.wait().then(|()| time::sleep(PROBE_INTERVAL)) => None,
+            }
+        }
     };
     let text = line.and_then(|line| serde_json::to_string(&line).ok()).unwrap_or_default() + "\n";
     Some((Ok(text.into()), reader))
