@@ -545,8 +545,11 @@ async fn dead_member_keeps_its_name() {
         assert_eq!(answers(&names), expected);
         assert_eq!(records(&catalogs[0], RecordType::A), "10.0.0.1, 10.0.0.2");
     }
-    let _successor = spawn("successor", (address(4).ip(), 7000).into()).await;
+    let successor = spawn("successor", (address(4).ip(), 7000).into()).await;
     nodes[0].force_leave("n3", false).await.unwrap();
     sleep(5 * SECOND).await;
     assert_eq!(answers(&[names[0], names[2]]), ["NXDomain "; 2]);
+    successor.leave().await.unwrap();
+    sleep(600 * SECOND).await;
+    assert_eq!(answers(&names[..1]), ["NXDomain "]);
 }
