@@ -30,8 +30,9 @@ use crate::settings::Settings;
 
 /// Time limit for the last write.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Time limit for killing the commands of checks.
-const STOP_TIMEOUT: Duration = Duration::from_millis(200);
+/// Time limit for killing the commands of checks: at least the first, and up to the second if the
+/// stop has time left.
+const KILL_TIMES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(3)];
 
 /// The sockets of one listener.
 struct Listener<S> {
@@ -95,6 +96,8 @@ fn spawn_thread(name: &str) -> io::Result<(Handle, Stop)> {
     thread::Builder::new().name(name.to_owned()).spawn(move || {
         runtime.block_on(stop_signal.closed());
         runtime.shutdown_background();
+        #[cfg(target_os = "linux")]
+        swim_util::shell::descendants::wait_for_kills();
         drop(alive);
     })?;
     Ok((handle, Stop { stop, is_dead }))
@@ -160,7 +163,8 @@ impl Services {
         // The catalog logs a disk that fails.
         let _ = timeout_at(deadline.min(Instant::now() + SAVE_TIMEOUT), self.catalog.save()).await;
         drop(self.checks.stop);
-        let _ = timeout(STOP_TIMEOUT, self.checks.is_dead).await;
+        let left = deadline.saturating_duration_since(Instant::now());
+        let _ = timeout(left.clamp(KILL_TIMES[0], KILL_TIMES[1]), self.checks.is_dead).await;
     }
 }
 

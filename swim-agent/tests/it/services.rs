@@ -472,3 +472,21 @@ fn error_of_a_size_names_its_own_limit() {
         assert!(!stderr(&output).contains("kv_member_limit"));
     }
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn stop_kills_all_hanging_checks() {
+    let log = directory("hanging-checks").join("log");
+    let command = format!("timeout 600 sh -c 'echo $$; exec sleep 600' >> {}; true", quoted(&log));
+    let check = format!("{{ command = {}, interval = '10m', timeout = '10m' }}", json!(command));
+    let service = |number| format!("[[services]]\nname = 's{number}'\nchecks = [{check}]\n");
+    let config = file("hanging.toml", &String::from_iter((0..30).map(service)));
+    let mut agent = Agent::start("a", &["--config", &config]);
+    let clients = || fs::read_to_string(&log).unwrap_or_default();
+    until("all checks hang", || clients().lines().count() == 30);
+    agent.ok(&["leave"]);
+    agent.process.wait();
+    // A zombie has no command line.
+    let is_gone = |id| fs::read(format!("/proc/{id}/cmdline")).unwrap_or_default().is_empty();
+    until("their clients have ended", || clients().lines().all(is_gone));
+}

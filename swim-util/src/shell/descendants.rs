@@ -4,18 +4,39 @@
 //! A process belongs to the command if its parent, group or session does. An orphan with its own
 //! session has none of these, so a variable marks it. Only an orphan that also clears its
 //! environment escapes: to find it would need a cgroup, or `unsafe` code between fork and exec.
+//!
+//! A search reads one file for each process of the host. So a thread does it, for all commands that
+//! wait. Their groups are stopped meanwhile, because the end of a shell makes orphans.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::hash::{BuildHasher as _, RandomState};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use std::{fs, mem, thread};
 
-use rustix::process::{Pid, Signal, getpid, kill_process};
+use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
 use tokio::process::{Child, Command};
+
+use super::ProcessGroup;
 
 /// It does not begin with `SWIM_`, because it is no setting.
 const MARK_VARIABLE: &str = "_SWIM_RUN";
 /// Limit of the searches for one command. A process that cannot be stopped may fork for ever.
 const MAX_SEARCHES: usize = 16;
+/// Pause of the thread after each kill, in which further commands gather.
+const PAUSE: Duration = Duration::from_millis(100);
+
+static QUEUE: Mutex<Queue> = Mutex::new(Queue { shells: Vec::new(), has_thread: false });
+
+/// The commands that wait for their kill.
+struct Queue {
+    shells: Vec<Shell>,
+    has_thread: bool,
+}
+
+fn queue() -> MutexGuard<'static, Queue> {
+    QUEUE.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// The entry in the environment that all processes of one command inherit.
 pub struct Mark(String);
@@ -27,65 +48,106 @@ impl Mark {
         command.env(MARK_VARIABLE, &value);
         Self(format!("{MARK_VARIABLE}={value}"))
     }
-
-    fn is_on(&self, id: i32) -> bool {
-        // The environment of another user's process is not readable.
-        let entries = fs::read(format!("/proc/{id}/environ")).unwrap_or_default();
-        entries.split(|byte| *byte == 0).any(|entry| entry == self.0.as_bytes())
-    }
 }
 
-/// A shell and its descendants. They are killed when this is dropped, which reads one file for each
-/// process of the host. Drop it before the shell's [`Child`], whose end makes orphans.
-pub struct Descendants {
-    shell: Option<i32>,
+/// A running command. Dropping it kills its group.
+struct Shell {
+    _group: ProcessGroup,
+    child: Child,
     mark: Mark,
 }
 
+/// A shell and its descendants. They are killed soon after this is dropped, unless the shell has
+/// ended. Then only its group is.
+pub struct Descendants(Option<Shell>);
+
 impl Descendants {
     /// Takes the shell of the command that has the `mark`.
-    pub fn of(shell: &Child, mark: Mark) -> Self {
-        Self { shell: shell.id().map(u32::cast_signed), mark }
+    pub fn of(child: Child, group: ProcessGroup, mark: Mark) -> Self {
+        Self(Some(Shell { _group: group, child, mark }))
     }
 
-    /// Kills nothing. Call it when the shell has ended, because its ID is then free again.
-    pub fn release(mut self) {
-        self.shell = None;
-    }
-
-    /// Returns all processes of the command. It stops them, so that they start no further ones.
-    fn stop_all(&self, shell: &Process) -> BTreeSet<i32> {
-        signal(shell.id, Signal::STOP);
-        let mut found = BTreeSet::from([shell.id]);
-        let (mut seen, mut candidates) = (found.clone(), Vec::new());
-        for _ in 0..MAX_SEARCHES {
-            let before = found.len();
-            let new = process_ids().filter(|id| seen.insert(*id)).filter_map(Process::read);
-            candidates.extend(new.filter(|it| it.started >= shell.started));
-            // Parents come first, unless the IDs have wrapped around. The next search mends that.
-            candidates.retain(|process| {
-                let is_related = process.relatives.iter().any(|id| found.contains(id));
-                let belongs = is_related || self.mark.is_on(process.id);
-                if belongs {
-                    signal(process.id, Signal::STOP);
-                    found.insert(process.id);
-                }
-                !belongs
-            });
-            if found.len() == before {
-                break;
-            }
-        }
-        found
+    /// Returns the process of the shell.
+    pub fn shell(&mut self) -> &mut Child {
+        &mut self.0.as_mut().expect("only the drop takes it").child
     }
 }
 
 impl Drop for Descendants {
     fn drop(&mut self) {
-        if let Some(shell) = self.shell.filter(|_| has_own_proc()).and_then(Process::read) {
-            self.stop_all(&shell).into_iter().for_each(|id| signal(id, Signal::KILL));
+        let Some(shell) = self.0.take() else { return };
+        // A shell that has ended has no ID.
+        let Some(group) = shell.id().and_then(Pid::from_raw) else { return };
+        let _ = kill_process_group(group, Signal::STOP);
+        let mut queue = queue();
+        queue.shells.push(shell);
+        queue.has_thread = queue.has_thread
+            || thread::Builder::new().name("kill".to_owned()).spawn(kill_waiting).is_ok();
+        if !queue.has_thread {
+            kill(mem::take(&mut queue.shells));
         }
     }
+}
+
+impl Shell {
+    fn id(&self) -> Option<i32> {
+        self.child.id().map(u32::cast_signed)
+    }
+}
+
+/// Blocks until all dropped commands are killed. Call it before the program ends.
+pub fn wait_for_kills() {
+    while queue().has_thread {
+        thread::sleep(PAUSE / 10);
+    }
+}
+
+fn kill_waiting() {
+    loop {
+        let mut queue = queue();
+        let shells = mem::take(&mut queue.shells);
+        queue.has_thread = !shells.is_empty();
+        drop(queue);
+        if shells.is_empty() {
+            return;
+        }
+        kill(shells);
+        thread::sleep(PAUSE);
+    }
+}
+
+fn kill(shells: Vec<Shell>) {
+    if has_own_proc() {
+        stop_all(&shells).into_iter().for_each(|id| signal(id, Signal::KILL));
+    }
+}
+
+/// Returns all processes of the commands. It stops them, so that they start no further ones.
+fn stop_all(shells: &[Shell]) -> BTreeSet<i32> {
+    let marks = BTreeSet::from_iter(shells.iter().map(|it| it.mark.0.as_bytes()));
+    let mut found = BTreeSet::from_iter(shells.iter().filter_map(Shell::id));
+    let starts = found.iter().filter_map(|id| Some(Process::read(*id)?.started));
+    let first_start = starts.min().unwrap_or_default();
+    let (mut seen, mut candidates) = (found.clone(), Vec::new());
+    for _ in 0..MAX_SEARCHES {
+        let before = found.len();
+        let new = process_ids().filter(|id| seen.insert(*id)).filter_map(Process::read);
+        candidates.extend(new.filter(|it| it.started >= first_start));
+        // Parents come first, unless the IDs have wrapped around. The next search mends that.
+        candidates.retain(|process| {
+            let is_related = process.relatives.iter().any(|id| found.contains(id));
+            let belongs = is_related || process.has_mark(&marks);
+            if belongs {
+                signal(process.id, Signal::STOP);
+                found.insert(process.id);
+            }
+            !belongs
+        });
+        if found.len() == before {
+            break;
+        }
+    }
+    found
 }
 
 /// Some fields of `/proc/ID/stat`; see proc_pid_stat(5).
@@ -107,6 +169,12 @@ impl Process {
         let relative = |at: usize| fields.get(at)?.parse().ok();
         let relatives = [relative(1)?, relative(2)?, relative(3)?];
         Some(Self { id, relatives, started: fields.get(19)?.parse().ok()? })
+    }
+
+    fn has_mark(&self, marks: &BTreeSet<&[u8]>) -> bool {
+        // The environment of another user's process is not readable.
+        let entries = fs::read(format!("/proc/{}/environ", self.id)).unwrap_or_default();
+        entries.split(|byte| *byte == 0).any(|entry| marks.contains(entry))
     }
 }
 
@@ -131,7 +199,6 @@ fn signal(id: i32, signal: Signal) {
 #[cfg(test)]
 mod tests {
     use std::process::Stdio;
-    use std::time::Duration;
 
     use tokio::io::AsyncReadExt as _;
     use tokio::time::timeout;
@@ -151,9 +218,9 @@ mod tests {
             let mut command = command(&format!("exec 3>&1; {text}"));
             command.stdout(Stdio::piped());
             let mark = Mark::set(&mut command);
-            let (mut child, _group) = spawn(command).unwrap();
-            let descendants = Descendants::of(&child, mark);
+            let (mut child, group) = spawn(command).unwrap();
             let mut output = child.stdout.take().unwrap();
+            let descendants = Descendants::of(child, group, mark);
             output.read_u8().await.unwrap();
             drop(descendants);
             // The output ends with the last process.
@@ -169,12 +236,12 @@ mod tests {
             command.stdin(Stdio::piped());
             let mark = Mark::set(&mut command);
             let (child, group) = spawn(command).unwrap();
-            (Descendants::of(&child, mark), child, group)
+            Descendants::of(child, group, mark)
         };
-        let (first, (descendants, mut child, _group)) = (start(), start());
+        let (first, mut second) = (start(), start());
         drop(first);
+        wait_for_kills();
         // This closes the input of `cat`.
-        assert!(child.wait().await.unwrap().success());
-        descendants.release();
+        assert!(second.shell().wait().await.unwrap().success());
     }
 }

@@ -34,9 +34,11 @@ pub(super) async fn run(text: &str) -> Result<(ExitStatus, String), Failure> {
     #[cfg(target_os = "linux")]
     let mark = Mark::set(&mut command);
     let (mut child, group) = shell::spawn(command).map_err(|error| Failure::of(&error))?;
-    #[cfg(target_os = "linux")]
-    let descendants = Descendants::of(&child, mark);
     let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+    #[cfg(target_os = "linux")]
+    let mut group = Descendants::of(child, group, mark);
+    #[cfg(target_os = "linux")]
+    let child = group.shell();
     let (mut output, mut errors) = (Vec::new(), Vec::new());
     let status = {
         let mut pipes = std::pin::pin!(async {
@@ -46,8 +48,6 @@ pub(super) async fn run(text: &str) -> Result<(ExitStatus, String), Failure> {
             _ = &mut pipes => (child.wait().await, false),
             status = child.wait() => (status, true),
         };
-        #[cfg(target_os = "linux")]
-        descendants.release();
         // Background processes would keep the pipes open, and pile up.
         drop(group);
         if has_open_pipes {
