@@ -41,6 +41,10 @@ pub struct EventsQuery {
     /// Whether the stream also has the changes of the health of instances.
     #[serde(default)]
     pub services: bool,
+    /// Whether the stream ends after the stored events, for a client that polls. It then begins
+    /// with an `id` without data, and the changes of instances have a `backlog` of their own.
+    #[serde(default)]
+    pub once: bool,
 }
 
 /// The data of one server-sent event of `GET /v1/events`.
@@ -157,7 +161,7 @@ pub(crate) async fn events(
     Extension(grant): Extension<Grant>,
     Extension(input_end): Extension<InputEnd>,
     headers: HeaderMap,
-    Parameters(EventsQuery { backlog, services }): Parameters<EventsQuery>,
+    Parameters(EventsQuery { backlog, services, once }): Parameters<EventsQuery>,
 ) -> Result<Response, ApiError> {
     if backlog > EventStream::KEPT {
         let kept = EventStream::KEPT;
@@ -186,15 +190,16 @@ pub(crate) async fn events(
         services,
         run,
         grant,
+        once,
         admin,
         _permit: permit,
     };
-    if last_id.is_none() {
+    if last_id.is_none() && !once {
         reader.limit_backlog(backlog as u64);
     }
     // An EventSource resumes only once it has an ID. Simpler clients may expect data in each frame.
     let is_event_source = headers.get(header::ACCEPT).is_some_and(|it| it == "text/event-stream");
-    let needs_id = is_event_source && last_id.is_none();
+    let needs_id = once || (is_event_source && last_id.is_none());
     let start = needs_id.then(|| sse::Event::default().id(reader.id()));
     Ok(event_stream(stream::iter(start).chain(stream::unfold(reader, next_event)), input_end))
 }
@@ -233,6 +238,8 @@ struct EventReader {
     services: Option<ServiceReader>,
     run: u128,
     grant: Grant,
+    /// Whether the stream ends instead of waiting for an event.
+    once: bool,
     admin: Arc<Admin>,
     _permit: OwnedSemaphorePermit,
 }
@@ -261,13 +268,14 @@ impl EventReader {
         }
     }
 
-    /// Returns the next event, or `None` when the node has stopped.
+    /// Returns the next event, or `None` at the end of the stream.
     async fn next(&mut self) -> Option<StreamBody> {
         loop {
             if let Some(body) = self.try_next() {
                 return Some(body);
             }
             match &mut self.services {
+                _ if self.once => return None,
                 Some(services) => tokio::select! {
                     item = self.events.next() => self.pending = Some(item?),
                     () = services.changed() => {}

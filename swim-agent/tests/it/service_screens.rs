@@ -61,6 +61,23 @@ fn stream_with_services_is_ordered_and_resumes() {
 }
 
 #[test]
+fn stream_for_polling_ends_and_resumes() {
+    let a = Agent::start("a", &[]);
+    a.until_synced();
+    a.ok(&["event", "first"]);
+    a.ok(&["service", "add", "web", "--port=1"]);
+    until("it is stored", || a.get("/v1/members/a")["service_history"][0]["id"] == "web");
+    let poll = |headers: &[(&str, &str)]| {
+        let body = stream(&a, "/v1/events?services=true&backlog=1&once=true", headers).unwrap();
+        std::io::read_to_string(body).unwrap()
+    };
+    let text = poll(&[]);
+    assert!(text.contains("first") && text.contains("web"), "{text}");
+    let last_id = text.lines().rev().find_map(|line| line.strip_prefix("id: ")).unwrap();
+    assert_eq!(poll(&[("last-event-id", last_id)]).trim(), format!("id: {last_id}"));
+}
+
+#[test]
 fn service_stays_listed_when_its_last_member_dies() {
     let [a, mut b, mut c] = Agent::group(["a", "b", "c"], &[]);
     b.ok(&["service", "add", "db", "--port=5432"]);
