@@ -179,7 +179,7 @@ fn table(body: &EntriesBody) -> String {
         let value = event::shortened_payload(&payload(entry));
         [output::printable(&entry.member).into(), output::printable(&entry.key).into(), value]
     };
-    output::table(["MEMBER", "KEY", "VALUE"], body.entries.iter().map(row).collect())
+    output::table(["MEMBER", "KEY", "VALUE"], body.entries.iter().map(row).collect()).to_string()
 }
 
 fn watch(client: &Client, selection: &Selection) -> Result<(), Failure> {

@@ -152,7 +152,7 @@ fn to_text(body: &MembersBody, with_incarnations: bool) -> String {
     length::fitting(|length| table(body, with_incarnations, length))
 }
 
-fn table(body: &MembersBody, with_incarnations: bool, length: Length) -> String {
+fn table(body: &MembersBody, with_incarnations: bool, length: Length) -> output::Table {
     let mut members: Vec<_> = body.members.iter().collect();
     members.sort_by_key(|&member| (state_rank(&member.state), &member.name));
     let mut header = Vec::from(member::HEADER);
@@ -197,7 +197,7 @@ A dash means no value yet. SEEN, RTT and STREAM of the agent itself are always d
 
 #[cfg(test)]
 mod tests {
-    use super::{Length, key_regex, regex, table, to_text};
+    use super::{Length, key_regex, regex, table};
     use crate::top::fixtures::members;
     use swim_admin::routes::members::MembersBody;
 
@@ -205,7 +205,7 @@ mod tests {
     fn table_lists_dead_and_suspect_members_first() {
         let states =
             [("a", "left"), ("b", "alive"), ("c", "suspect"), ("d", "dead"), ("e", "dead")];
-        let table = to_text(&members(&states), false);
+        let table = table(&members(&states), false, Length::Whole).fitted(None);
         let names: Vec<_> = table.lines().filter_map(|line| line.split(' ').next()).collect();
         assert_eq!(names, ["NAME", "d", "e", "c", "b", "a"]);
     }
@@ -214,7 +214,7 @@ mod tests {
     fn standby_follows_the_state() {
         let mut body = members(&[("a", "alive")]);
         body.members[0].standby = true;
-        assert!(table(&body, false, Length::Whole).contains("  alive (standby)  "));
+        assert!(table(&body, false, Length::Whole).fitted(None).contains("  alive (standby)  "));
     }
 
     #[test]
@@ -233,12 +233,12 @@ mod tests {
         )
         .unwrap();
         assert_eq!(
-            to_text(&body, false),
+            table(&body, false, Length::Shortened).fitted(None),
             "NAME  ADDRESS      STATE  AGE    SEEN  RTT     STREAM   METADATA\n\
              n1    127.0.0.1:1  alive  1m 1s  1s    0.2 ms  failing  role=web zone=a"
         );
         assert_eq!(
-            to_text(&body, true),
+            table(&body, true, Length::Shortened).fitted(None),
             "NAME  ADDRESS      STATE  INCARNATION  AGE    SEEN  RTT     STREAM   METADATA\n\
              n1    127.0.0.1:1  alive  7            1m 1s  1s    0.2 ms  failing  role=web zone=a"
         );

@@ -100,7 +100,7 @@ fn detection_table(runner: &Runner, crash: Instant, crashed: &str) -> String {
         let [died, died_by] = time_and_cause(node.name(), EventKind::Died);
         rows.push([node.name().to_owned(), suspected, suspected_by, died, died_by]);
     }
-    output::table(["SURVIVOR", "SUSPECTED", "BY", "DEAD", "BY"], rows)
+    output::table(["SURVIVOR", "SUSPECTED", "BY", "DEAD", "BY"], rows).to_string()
 }
 
 /// Restarts the crashed agent under its name, on another port.

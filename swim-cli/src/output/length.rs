@@ -1,11 +1,7 @@
 //! Shortens long names in a table, unless the terminal has room for them.
 
-use std::io::{IsTerminal as _, stdout};
-
-use ratatui::crossterm::terminal;
-use ratatui::text::Span;
-
-use crate::output::{printable, shortened};
+use crate::output::table::terminal_width;
+use crate::output::{Table, printable, shortened};
 
 /// The length of the long texts in a table.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -24,18 +20,17 @@ impl Length {
     }
 }
 
-/// Returns the shortened table for a pipe, or if only that one fits into the terminal.
-pub(crate) fn fitting(table: impl Fn(Length) -> String) -> String {
-    let size = stdout().is_terminal().then(terminal::size).and_then(Result::ok);
-    fitting_into(size.map(|(width, _)| width.into()), table)
+/// Formats the shortened table for a pipe, or if more of its columns fit into the terminal.
+pub(crate) fn fitting(table: impl Fn(Length) -> Table) -> String {
+    fitting_into(terminal_width(), table)
 }
 
-fn fitting_into(width: Option<usize>, table: impl Fn(Length) -> String) -> String {
+fn fitting_into(screen: Option<usize>, table: impl Fn(Length) -> Table) -> String {
     let short = table(Length::Shortened);
-    let Some(width) = width else { return short };
-    let fits = |table: &str| table.lines().all(|line| Span::raw(line).width() <= width);
+    let Some(width) = screen else { return short.fitted(None) };
     let whole = table(Length::Whole);
-    if fits(&short) && !fits(&whole) { short } else { whole }
+    let is_short_better = short.columns_within(width) > whole.columns_within(width);
+    if is_short_better { short.fitted(screen) } else { whole.fitted(screen) }
 }
 
 #[cfg(test)]
@@ -45,7 +40,8 @@ mod tests {
     #[test]
     fn name_is_whole_if_the_terminal_has_room() {
         let name = "ip-10-100-200-123.eu-central-1.compute.internal";
-        let shown = |width| fitting_into(width, |length| length.name(name));
+        let table = |length: Length| crate::output::table(["NAME"], vec![[length.name(name)]]);
+        let shown = |width| fitting_into(width, table).replace("NAME", "").replace(['\n', ' '], "");
         assert_eq!(shown(Some(name.len())), name);
         assert_eq!(shown(Some(name.len() - 1)), shortened(name));
         assert_eq!(shown(Some(30)), name, "the line wraps anyway");

@@ -9,17 +9,18 @@ pub mod log_line;
 pub(crate) mod member;
 pub mod secrets;
 mod stderr;
+mod table;
 pub(crate) mod trouble;
 pub(crate) mod wrap;
 
 use std::io::Write as _;
 
 use anstyle::{AnsiColor, Style};
-use comfy_table::{Row, Table, presets};
 use serde::Serialize;
 pub use swim_util::text::{age, age_of_ms, count, is_unprintable, printable, shortened};
 
 use crate::output::failure::Failure;
+pub(crate) use crate::output::table::{Table, table};
 
 /// Prints one line, or several.
 pub fn print(text: &str) -> Result<(), Failure> {
@@ -58,17 +59,6 @@ pub(crate) fn to_json(value: &impl Serialize) -> Result<String, Failure> {
     serde_json::to_string(value).map_err(|error| Failure::Failed(error.to_string()))
 }
 
-/// Formats a table without lines. Columns are two spaces apart, and the header is in capitals.
-pub(crate) fn table(header: impl Into<Row>, rows: Vec<impl Into<Row>>) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_header(header);
-    table.add_rows(rows);
-    for column in table.column_iter_mut() {
-        column.set_padding((0, 2));
-    }
-    table.trim_fmt()
-}
-
 /// Escapes names, and separates them by commas.
 pub(crate) fn names<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     names.into_iter().map(|name| printable(name)).collect::<Vec<_>>().join(", ")
@@ -95,7 +85,7 @@ pub(crate) fn style(state_or_kind: &str) -> Style {
 
 #[cfg(test)]
 mod tests {
-    use super::{escaped_json, table};
+    use super::escaped_json;
 
     #[test]
     fn escaped_json_has_the_same_value() {
@@ -103,11 +93,5 @@ mod tests {
         let text = escaped_json(&format!("{value:#}"));
         assert_eq!(serde_json::from_str::<serde_json::Value>(&text).unwrap(), value);
         assert!(text.chars().all(|it| matches!(it, ' '..='~' | '\n' | '\u{e4}')), "{text}");
-    }
-
-    #[test]
-    fn table_is_aligned_without_trailing_spaces() {
-        let rows = vec![["a".to_owned(), "b".to_owned()], ["long".to_owned(), String::new()]];
-        assert_eq!(table(["NAME", "X"], rows), "NAME  X\na     b\nlong");
     }
 }

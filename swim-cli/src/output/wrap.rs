@@ -55,7 +55,7 @@ fn phrases(line: &str) -> impl Iterator<Item = &str> {
     ends.into_iter().map(move |end| &line[std::mem::replace(&mut start, end)..end])
 }
 
-fn width(text: &str) -> usize {
+pub(super) fn width(text: &str) -> usize {
     Span::raw(strip_str(text).to_string()).width()
 }
 
