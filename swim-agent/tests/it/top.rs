@@ -230,6 +230,62 @@ fn info_on_a_terminal_fits_one_screen() {
 }
 
 #[test]
+#[cfg(feature = "catalog")]
+fn crashed_instance_is_counted_and_named() {
+    let [a, b, mut c] = Agent::group(["a", "b", "c"], &[]);
+    for agent in [&a, &b, &c] {
+        agent.ok(&["service", "add", "web", "--port=80"]);
+    }
+    c.ok(&["service", "add", "db", "--port=5432"]);
+    let top = Screen::top(&a, (80, 24));
+    top.until("3/3");
+    top.until("0 of 4 instances");
+    c.process.kill();
+    top.until("2/3      c       critical");
+    top.until("2 of 4 instances");
+    let on_terminal = |command| Screen::start(a.command(&[command]), (80, 24));
+    on_terminal("services").until("web      web  c");
+    assert!(!a.ok(&["services"]).contains("web      web  c"), "a pipe gets only lost services");
+    let info = on_terminal("info");
+    info.until("1 member dead (c; see `swim info c`)");
+    info.until("(db; see `swim services db`)");
+}
+
+#[test]
+#[cfg(feature = "catalog")]
+fn tables_fit_80_columns() {
+    let agent =
+        Agent::start("web-1", &["--meta=role=frontend", "--meta=zone=eu-central-1a-rack-7"]);
+    agent.ok(&["service", "add", "storefront", "--port=8080", "--check-ttl=1h"]);
+    agent.ok(&["service", "fail", "storefront", "--output=the database refuses connections"]);
+    agent.ok(&["kv", "set", &"k".repeat(60), "a value of several words"]);
+    until("it has failed", || agent.ok(&["services"]).contains("connections"));
+    for (command, last_word) in [
+        (&["members"][..], "rack-7"),
+        (&["services"], "connections"),
+        (&["kv", "list", "--prefix=k"], "words"),
+    ] {
+        let screen = Screen::start(agent.command(command), (80, 24));
+        screen.until(last_word);
+        // The text joins the lines that the terminal has broken.
+        let shown = screen.text();
+        assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");
+        assert_eq!(agent.ok(command).lines().count(), 2, "a pipe gets one line for each row");
+    }
+}
+
+#[test]
+fn data_of_a_frozen_agent_is_marked() {
+    let agent = Agent::start("n1", &[]);
+    let screen = Screen::top(&agent, (100, 24));
+    screen.until("OK: ");
+    agent.process.signal(Signal::STOP);
+    screen.until("the data below is outdated");
+    agent.process.signal(Signal::CONT);
+    screen.until("OK: ");
+}
+
+#[test]
 fn every_exit_restores_the_terminal() {
     let agent = Agent::start("n1", &[]);
     for out in ["\x1b", "q", "\x03"] {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use swim_admin::routes::events::{EventBody, StreamBody};
+use swim_util::right::MEMBER_IS_DEAD;
 
 use crate::commands::event::shortened_payload;
 use crate::output::cause::{self, Reader};
@@ -21,13 +22,15 @@ pub(crate) struct EventLine {
     pub(crate) details: String,
     /// The details with a shortened name of the member, for a narrow screen.
     short_details: Option<String>,
+    /// For instances that have failed with their member: its name, and their number.
+    pub(crate) lost_instances: Option<(String, usize)>,
 }
 
 impl EventLine {
     pub(crate) fn new(time: Option<&str>, kind: &str, details: String) -> Self {
         let (time, kind) =
             (time.map(|it| printable(it).into_owned()), printable(kind).into_owned());
-        Self { time, color: kind.clone(), kind, details, short_details: None }
+        Self { time, color: kind.clone(), kind, details, short_details: None, lost_instances: None }
     }
 
     /// Reads the JSON of an event for `swim top`, which cuts the end of a long line.
@@ -60,12 +63,28 @@ impl EventLine {
             StreamBody::Service(it) => {
                 let line =
                     Self::new(Some(&it.time), "service", output::instance::change(&it, reader));
-                Self { color: it.status, ..line }
+                let is_lost = it.reason.as_deref() == Some(MEMBER_IS_DEAD);
+                Self { color: it.status, lost_instances: is_lost.then_some((it.member, 1)), ..line }
             }
             StreamBody::Missed(it) => {
                 Self::new(None, "missed", format!("{} events: read faster", it.missed))
             }
         })
+    }
+
+    /// Counts `later` in this line if both are about instances of the same dead member. Returns
+    /// whether they are.
+    pub(crate) fn absorb(&mut self, later: &Self) -> bool {
+        match (&mut self.lost_instances, &later.lost_instances) {
+            (Some((member, count)), Some((other, _))) if member == other => {
+                *count += 1;
+                let member = printable(member);
+                self.details =
+                    format!("{count} instances on {member}  critical ({MEMBER_IS_DEAD})");
+                true
+            }
+            _ => false,
+        }
     }
 
     /// Returns the text before the coloured word, that word, and the text after it.

@@ -44,10 +44,12 @@ impl InstanceText {
         }
     }
 
-    /// Returns the instances of all lists of an answer, sorted by service, member and ID.
+    /// Returns the instances of all lists of an answer, sorted by service, member and ID. A script
+    /// gets the instances on dead members only if their service has no others.
     #[cfg(feature = "catalog")]
-    pub(crate) fn of_services(body: &ServicesBody) -> Vec<Self> {
-        let all = body.lost.iter().chain(&body.instances).chain(&body.other_instances);
+    pub(crate) fn of_services(body: &ServicesBody, reader: Reader) -> Vec<Self> {
+        let dead = if reader == Reader::Person { &body.on_dead_members[..] } else { &[] };
+        let all = dead.iter().chain(&body.lost).chain(&body.instances).chain(&body.other_instances);
         let mut all: Vec<_> = all.map(Self::new).collect();
         all.sort_by(|a, b| (&a.service, &a.member, &a.id).cmp(&(&b.service, &b.member, &b.id)));
         // An isolated agent has a lost instance also with its status from before.

@@ -22,9 +22,10 @@ use crate::top::state::MemberDetails;
 
 /// Time between two requests to the agent.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Minimum pause after a request, as a multiple of its duration. Requests take longer in a huge
-/// cluster.
+/// The pause after a request, as a multiple of its duration. Requests take longer in a huge cluster.
 const PAUSE_FACTOR: u32 = 4;
+/// A longer pause would let the data become old.
+const MAX_PAUSE: Duration = Duration::from_secs(3);
 /// Number of past events to show.
 const BACKLOG: u16 = 100;
 /// Time limit for restoring the terminal after a signal.
@@ -44,7 +45,7 @@ pub(crate) enum Input {
     Error(String),
     /// The details of the member with this name, or the error.
     Details(String, MemberDetails),
-    Event(EventLine),
+    Event(Box<EventLine>),
     Key(KeyEvent),
     /// The size of the terminal has changed.
     Resized,
@@ -66,7 +67,7 @@ pub(crate) fn start(client: Client) -> Result<Inputs, Failure> {
 
     let state_client = client.clone();
     let inputs = sender.clone();
-    spawn("state", move || while inputs.send(poll_state(&state_client)).is_ok() {})?;
+    spawn("state", move || while forward_state(&state_client, &inputs).is_ok() {})?;
 
     #[cfg(feature = "catalog")]
     {
@@ -98,26 +99,33 @@ fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), Failure>
     thread.map(drop).map_err(cannot("start a thread"))
 }
 
-/// Requests the state of the agent, then pauses.
-fn poll_state(client: &Client) -> Input {
+/// Forwards the state of the agent, then pauses.
+fn forward_state(client: &Client, inputs: &SyncSender<Input>) -> Result<(), SendError<Input>> {
     let start = Instant::now();
-    let input = match request_state(client) {
+    inputs.send(match request_state(client) {
         Ok(answer) => Input::Answer(answer),
         Err(failure) => Input::Error(error_text(failure)),
-    };
-    thread::sleep(POLL_INTERVAL.max(start.elapsed() * PAUSE_FACTOR));
-    input
+    })?;
+    pause_after(start);
+    Ok(())
+}
+
+fn pause_after(start: Instant) {
+    thread::sleep((start.elapsed() * PAUSE_FACTOR).clamp(POLL_INTERVAL, MAX_PAUSE));
 }
 
 /// Forwards the instances of all services, then pauses.
 #[cfg(feature = "catalog")]
 fn forward_instances(client: &Client, inputs: &SyncSender<Input>) -> Result<(), SendError<Input>> {
     let start = Instant::now();
-    // The agent may have no catalog. If it does not answer, `poll_state` reports that.
+    // The agent may have no catalog. If it stops answering, the screen marks the instances as old.
     if let Ok(body) = client.get("/v1/services", &[]).and_then(|body| body.parse()) {
-        inputs.send(Input::Instances(InstanceText::of_services(&body)))?;
+        inputs.send(Input::Instances(InstanceText::of_services(
+            &body,
+            crate::output::cause::Reader::Person,
+        )))?;
     }
-    thread::sleep(POLL_INTERVAL.max(start.elapsed() * PAUSE_FACTOR));
+    pause_after(start);
     Ok(())
 }
 
@@ -188,7 +196,7 @@ fn forward_events(
                             crate::output::printable(&why.to_string()).into(),
                         )
                     });
-                    inputs.send(Input::Event(line))?;
+                    inputs.send(Input::Event(Box::new(line)))?;
                 }
                 if id.is_some() {
                     *last_id = id.take();

@@ -7,6 +7,7 @@ mod cursor;
 mod draw;
 #[cfg(test)]
 pub(crate) mod fixtures;
+mod freshness;
 mod inputs;
 mod keys;
 mod rows;
@@ -20,6 +21,7 @@ use ratatui::DefaultTerminal;
 
 use crate::client::{Client, Format};
 use crate::output::failure::Failure;
+use freshness::Freshness;
 use inputs::{Input, Inputs};
 use state::TopState;
 
@@ -62,7 +64,11 @@ fn run_screen(
 ) -> Result<(), Failure> {
     let theme = draw::Theme::from_environment();
     let mut open_member = None;
+    let mut freshness = Freshness { members: Some(Instant::now()), instances: None };
     loop {
+        if let Some(since) = freshness.old_since(Instant::now()) {
+            state.on_old_data(since);
+        }
         if state.open_member() != open_member.as_deref() {
             open_member = state.open_member().map(str::to_owned);
             // This fails only if the thread has ended, which is harmless.
@@ -72,7 +78,7 @@ fn run_screen(
         let mut next = inputs.queue.recv_timeout(REDRAW_INTERVAL).ok();
         let next_redraw = Instant::now() + MIN_REDRAW_INTERVAL;
         while let Some(input) = next {
-            if !handle_input(state, input, Instant::now()) {
+            if !handle_input(state, &mut freshness, input, Instant::now()) {
                 return Ok(());
             }
             let time_left = next_redraw.saturating_duration_since(Instant::now());
@@ -82,13 +88,24 @@ fn run_screen(
 }
 
 /// Handles one input. Returns whether to continue.
-fn handle_input(state: &mut TopState, input: Input, now: Instant) -> bool {
+fn handle_input(
+    state: &mut TopState,
+    freshness: &mut Freshness,
+    input: Input,
+    now: Instant,
+) -> bool {
     match input {
-        Input::Answer(answer) => state.on_answer(answer.0, answer.1),
-        Input::Instances(instances) => state.on_instances(&instances),
+        Input::Answer(answer) => {
+            freshness.members = Some(now);
+            state.on_answer(answer.0, answer.1);
+        }
+        Input::Instances(instances) => {
+            freshness.instances = Some(now);
+            state.on_instances(&instances);
+        }
         Input::Error(why) => state.on_error(why, now),
         Input::Details(name, details) => state.on_details(name, details),
-        Input::Event(line) => state.on_event(line),
+        Input::Event(line) => state.on_event(*line),
         Input::Resized => {}
         Input::Key(key) => {
             if let Some(action) = keys::action(key, state.typing) {

@@ -59,6 +59,12 @@ impl Services {
         (self.all.len(), self.rows.len())
     }
 
+    /// Returns the number of critical instances, those on dead members included.
+    #[cfg(feature = "catalog")]
+    pub(crate) fn failing(&self) -> usize {
+        self.all.partition_point(|row| row.instance.status == "critical")
+    }
+
     /// Returns the first rows.
     pub(crate) fn worst(&self, count: usize) -> Vec<&InstanceRow> {
         self.rows.iter().take(count).map(|&row| &self.all[row]).collect()

@@ -103,6 +103,11 @@ impl TopState {
         self.outage = Some((since, why));
     }
 
+    /// Marks the data as old, which is from the time `since`.
+    pub(crate) fn on_old_data(&mut self, since: Instant) {
+        self.outage.get_or_insert_with(|| (since, "the data below is outdated".to_owned()));
+    }
+
     /// Stores the details of a member. An error does not replace earlier details.
     pub(crate) fn on_details(&mut self, name: String, details: MemberDetails) {
         let has_details = matches!(self.details(&name), Some(Ok(_)));
@@ -127,8 +132,13 @@ impl TopState {
         }
     }
 
-    /// Stores an event.
+    /// Stores an event. The instances of a dead member share a line, or they would push its death
+    /// off the screen.
     pub(crate) fn on_event(&mut self, line: EventLine) {
+        let mut latest = self.events.iter_mut().take_while(|it| it.lost_instances.is_some());
+        if latest.any(|earlier| earlier.absorb(&line)) {
+            return;
+        }
         self.events.push_front(line);
         self.events.truncate(MAX_EVENTS);
         // If the user has scrolled down to older events, the same events stay visible.

@@ -38,7 +38,7 @@ pub(super) fn header_lines(
     if let Some(why) = info.unreached.as_ref().or(info.unready.as_ref()) {
         lines.extend(wrapped(&printable(why), theme.style("suspect"), width));
     }
-    lines.push(counts_line(info, theme));
+    lines.push(counts_line(state, info, theme));
     lines.extend(agent_lines(info, theme, width));
     lines.push(rates_line(state, info));
     if info.restricted {
@@ -88,7 +88,8 @@ fn headlines(info: &InfoBody, theme: &Theme, width: usize) -> Vec<Line<'static>>
 }
 
 /// Formats the number of members in each state, and the number of services.
-fn counts_line(info: &InfoBody, theme: &Theme) -> Line<'static> {
+#[cfg_attr(not(feature = "catalog"), expect(unused_variables, reason = "it has no services"))]
+fn counts_line(state: &TopState, info: &InfoBody, theme: &Theme) -> Line<'static> {
     let members = &info.members;
     let mut spans = Vec::new();
     for (count, state) in [
@@ -102,7 +103,11 @@ fn counts_line(info: &InfoBody, theme: &Theme) -> Line<'static> {
         spans.push(Span::raw("  "));
     }
     #[cfg(feature = "catalog")]
-    if let Some(summary) = info.services.filter(|summary| summary.services + summary.lost > 0) {
+    if let Some(mut summary) = info.services.filter(|it| it.services + it.lost > 0) {
+        // The agent's counts lack the instances on dead members, which the table has.
+        if let (all @ 1.., _) = state.services.counts() {
+            (summary.failing, summary.instances) = (state.services.failing(), all);
+        }
         let style =
             if summary.failing + summary.lost > 0 { theme.style("dead") } else { Style::new() };
         let text = crate::commands::info::services(summary);

@@ -399,6 +399,25 @@ fn cause_of_a_death_fits_80_columns() {
 }
 
 #[test]
+fn instances_of_a_dead_member_share_a_line() {
+    let mut state = four_members();
+    state.on_event(event("2026-11-24T12:00:00.123Z", "died", "n3  crashed"));
+    for number in 0..200 {
+        let event = json!({
+            "type": "service", "service": "web", "id": format!("web-{number}"), "member": "n3",
+            "old_status": "passing", "status": "critical", "reason": "its member is dead",
+            "time": "2026-11-24T12:00:00.124Z", "age_ms": 0,
+        });
+        state.on_event(EventLine::parse(&event.to_string()).unwrap());
+    }
+    let expected = [
+        "12:00:00.124Z  service    200 instances on n3  critical (its member is dead)",
+        "12:00:00.123Z  died       n3  crashed",
+    ];
+    assert_eq!(screen(&mut state, (80, 24))[18..20], expected);
+}
+
+#[test]
 fn cause_of_a_failed_check_is_whole() {
     let mut state = four_members();
     let change = "web on n1  starting -> critical (tcp: Connection refused)";

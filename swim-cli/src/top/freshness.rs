@@ -1,0 +1,37 @@
+//! Decides when the data on the screen is old. A frozen agent causes an error only much later.
+
+use std::time::{Duration, Instant};
+
+/// Older data is marked. The web page has the same limit in `web/sources.js`.
+const MAX_AGE: Duration = Duration::from_secs(5);
+
+/// The time of the latest answer to each request. An agent without a catalog sends no instances.
+#[derive(Default)]
+pub(crate) struct Freshness {
+    pub(crate) members: Option<Instant>,
+    pub(crate) instances: Option<Instant>,
+}
+
+impl Freshness {
+    /// Returns the time of the oldest data, if that is old.
+    pub(crate) fn old_since(&self, now: Instant) -> Option<Instant> {
+        let oldest = self.members.into_iter().chain(self.instances).min()?;
+        (now.saturating_duration_since(oldest) > MAX_AGE).then_some(oldest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn oldest_answer_decides() {
+        let start = Instant::now();
+        let later = start + 2 * MAX_AGE;
+        let mut freshness = Freshness { members: Some(later), instances: None };
+        assert_eq!(freshness.old_since(later), None);
+        freshness.instances = Some(start);
+        assert_eq!(freshness.old_since(start + MAX_AGE), None);
+        assert_eq!(freshness.old_since(later), Some(start));
+    }
+}
