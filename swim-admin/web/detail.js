@@ -3,7 +3,7 @@
 
 import { ErrorResponse, getJson } from './api.js';
 import { byId, el, patch, printable, setText } from './dom.js';
-import { describeServiceEvent, eventMark, reasonElement, timeElement } from './events.js';
+import { describeServiceEvent, eventKey, eventMark, fold, reasonElement, timeElement } from './events.js';
 import * as format from './format.js';
 import { rowOfMember, worstFirst } from './instances.js';
 import { enterMemberUrl, leaveMemberUrl, memberInUrl } from './route.js';
@@ -29,10 +29,18 @@ export class Detail {
     byId('detail-close').addEventListener('click', () => this.dialog.close());
     this.dialog.addEventListener('close', () => this.onClosed());
     window.addEventListener('hashchange', () => this.followUrl());
-    // A click outside closes the dialog.
+    // A click outside closes the dialog. The end of a selection outside does not.
+    let beganOutside = false;
+    this.dialog.addEventListener('pointerdown', (event) => { beganOutside = this.isOutside(event); });
     this.dialog.addEventListener('click', (event) => {
-      if (event.target === this.dialog) this.dialog.close();
+      if (beganOutside && this.isOutside(event)) this.dialog.close();
     });
+  }
+
+  /** The dialog is the target of a click on its backdrop, but also of one on its empty part. */
+  isOutside({ target, clientX }) {
+    const { left, right } = this.dialog.getBoundingClientRect();
+    return target === this.dialog && (clientX < left || clientX > right);
   }
 
   /** Opens the details of a member from the list. */
@@ -53,10 +61,11 @@ export class Detail {
     setText(byId('detail-name'), printable(name));
     byId('detail-body').replaceChildren(el('p', { class: 'muted' }, 'Loading.'));
     if (!this.dialog.open) this.dialog.showModal();
-    this.load(name);
   }
 
   onClosed() {
+    // The row that has opened the dialog may be gone.
+    if (document.activeElement === document.body) byId('members').focus({ preventScroll: true });
     // The event is late if the URL has closed the dialog, or has opened it again since.
     if (this.name === null || this.dialog.open) return;
     this.name = null;
@@ -64,33 +73,34 @@ export class Detail {
     leaveMemberUrl();
   }
 
-  /** Reloads the details, unless the dialog is closed or the user has selected text. */
-  async refresh() {
-    if (this.name !== null && getSelection().isCollapsed) await this.load(this.name);
-  }
-
-  async load(name) {
-    let parts;
-    try {
-      const [details, keys] = await Promise.all([loadMember(name, this.eventsOf(name)), loadKeys(name)]);
-      const { member, missing, history, service_history: changes = [] } = details;
-      const instances = worstFirst(details.instances ?? []);
-      // A member that was removed from the list may still have a history.
-      parts = member === null ? [absentNotice(missing)]
-        : [memberFacts(member), metadataSection(member)];
-      if (instances.length > 0) parts.splice(1, 0, servicesSection(instances));
-      if (keys.refusal) parts.push(refusedKeysSection(keys.refusal));
-      else if (keys.entries.length > 0) parts.push(keysSection(keys));
-      const entries = [...changes, ...history].sort((a, b) => Date.parse(b.time) - Date.parse(a.time));
-      parts.push(historySection(entries, name === details.agent));
-    } catch (error) {
-      const unknown = error instanceof ErrorResponse && error.status === 404;
-      parts = [unknown ? notice('This agent knows no member with this name.')
-        : el('p', { class: 'error' }, printable(error.message))];
-    }
-    if (this.name === name) patch(byId('detail-body'), parts);
+  /** Requests the details, and shows them. After an error, the last ones stay. */
+  async load() {
+    const { name } = this;
+    const [details, keys] = await Promise.all([loadMember(name), loadKeys(name)]);
+    if (this.name !== name) return;
+    patch(byId('detail-body'), details === null ? [notice('This agent knows no member with this name.')]
+      : sections(name, details, keys, this.eventsOf(name)));
   }
 }
+
+function sections(name, details, keys, events) {
+  const { member, missing, agent, service_history: changes = [], state_age_ms: stateAge } = details;
+  // The agent's history leaves out first joins and changes of metadata.
+  const known = new Set(details.history.map(eventKey));
+  const history = [...changes, ...details.history, ...events.filter((event) => !known.has(eventKey(event)))]
+    .sort((a, b) => Date.parse(b.time) - Date.parse(a.time));
+  const instances = worstFirst(details.instances ?? []);
+  const isOwn = name === agent;
+  // A member that was removed from the list may still have a history.
+  const parts = member === null ? [absentNotice(missing)]
+    : [memberFacts(member, { isOwn, stateAge, history }), metadataSection(member)];
+  if (instances.length > 0) parts.splice(1, 0, servicesSection(instances));
+  if (keys.refusal) parts.push(refusedKeysSection(keys.refusal));
+  else if (keys.entries.length > 0) parts.push(keysSection(keys));
+  return [...parts, historySection(fold(history), isOwn)];
+}
+
+const section = (title, ...parts) => el('section', { 'data-key': title }, el('h3', {}, title), ...parts);
 
 const notice = (text) => el('p', { class: 'empty' }, text);
 
@@ -100,8 +110,8 @@ function absentNotice(missing) {
   return notice(`Not seen since this agent restarted. The last known address is ${missing}.`);
 }
 
-/** Returns a member and its history, the newest first. */
-async function loadMember(name, events) {
+/** Returns a member and its history, the newest first. Returns null for an unknown name. */
+async function loadMember(name) {
   // Browsers resolve these two names as relative paths.
   if (name !== '.' && name !== '..') {
     try {
@@ -111,25 +121,35 @@ async function loadMember(name, events) {
     }
   }
   const { members } = await getJson(`/v1/members?name=${encodeURIComponent(`^${escapePattern(name)}$`)}`);
-  if (members.length === 0) throw new ErrorResponse(404, 'no such member');
-  return { member: members[0], history: events };
+  return members.length === 0 ? null : { member: members[0], history: [] };
 }
 
 /** Returns a term and its description for a `dl`. */
-const fact = (term, ...values) => [el('dt', {}, term), el('dd', {}, ...values)];
+const fact = (term, ...values) =>
+  [el('dt', { 'data-key': term }, el('bdi', {}, term)), el('dd', { 'data-key': term }, ...values)];
+const pair = (key, value) => fact(printable(key), el('bdi', {}, printable(value)));
 
-function memberFacts(member) {
+function memberFacts(member, { isOwn, stateAge, history }) {
+  const duration = stateAge === undefined ? null : ` for ${format.age(Math.max(stateAge, 1_000))}`;
+  const lastChange = history.find(({ type, state }) => state && !['updated', 'conflict'].includes(type));
+  const cause = member.state !== 'alive' && lastChange?.state === member.state ? reasonElement(lastChange, isOwn) : null;
+  return el('dl', {},
+    ...fact('Address', member.address),
+    ...fact('State', ...stateOf(member), duration, cause),
+    ...(isOwn ? fact('Last seen', 'now, it is this agent') : contactFacts(member)),
+    ...fact('Incarnation', member.incarnation));
+}
+
+function contactFacts(member) {
   const seen = member.last_seen_ms === null ? 'not yet' : format.ago(member.last_seen_ms);
   const lastSeen = member.unreachable_since
     ? `${seen}, unreachable since ${format.clock(member.unreachable_since)}` : seen;
-  return el('dl', {},
-    ...fact('Address', member.address),
-    ...fact('State', ...stateOf(member), ` for ${format.age(member.age_ms)}`),
+  return [
     ...fact('Last seen', lastSeen),
     ...fact('Round trip', member.round_trip_ms === null ? 'not measured' : format.roundTrip(member.round_trip_ms)),
     ...fact('Datagrams', pathState(member.paths.datagram)),
     ...fact('Streams', pathState(member.paths.stream)),
-    ...fact('Incarnation', member.incarnation));
+  ];
 }
 
 /** Describes whether datagrams or streams reach a member, and since when. */
@@ -141,18 +161,15 @@ function pathState(path) {
 
 function metadataSection(member) {
   const pairs = Object.entries(member.metadata);
-  const title = el('h3', {}, 'Metadata');
-  if (pairs.length === 0) return el('section', {}, title, el('p', { class: 'muted' }, 'No metadata.'));
-  const rows = pairs.flatMap(([key, value]) => [
-    el('dt', {}, el('bdi', {}, printable(key))), el('dd', {}, el('bdi', {}, printable(value)))]);
-  return el('section', {}, title, el('dl', {}, ...rows));
+  if (pairs.length === 0) return section('Metadata', el('p', { class: 'muted' }, 'No metadata.'));
+  return section('Metadata', el('dl', {}, ...pairs.flatMap(([key, value]) => pair(key, value))));
 }
 
 function servicesSection(instances) {
   const more = instances.length > MAX_INSTANCES
     ? [el('p', { class: 'muted' }, `The first ${MAX_INSTANCES} of ${instances.length} instances. The command swim info NAME shows all.`)] : [];
   const rows = instances.slice(0, MAX_INSTANCES).map(rowOfMember);
-  return el('section', {}, el('h3', {}, 'Services'), el('ul', { class: 'instances' }, ...rows), ...more);
+  return section('Services', el('ul', { class: 'instances' }, ...rows), ...more);
 }
 
 /**
@@ -170,26 +187,25 @@ async function loadKeys(name) {
 }
 
 function refusedKeysSection(why) {
-  return el('section', {}, el('h3', {}, 'Keys and values'), el('p', { class: 'muted' }, printable(`Left out: ${why}.`)));
+  return section('Keys and values', el('p', { class: 'muted' }, printable(`Left out: ${why}.`)));
 }
 
 function keysSection({ entries, total }) {
   const rows = entries.flatMap(({ key, value, value_base64: base64 }) => {
     const text = value ?? `base64:${base64}`;
     const shown = text.length > MAX_VALUE ? `${text.slice(0, MAX_VALUE)}\u2026` : text;
-    return [el('dt', {}, el('bdi', {}, printable(key))), el('dd', {}, el('bdi', {}, printable(shown)))];
+    return pair(key, shown);
   });
   const more = total > entries.length
     ? [el('p', { class: 'muted' }, `The first ${entries.length} of ${total} keys. The command swim kv list shows all.`)] : [];
-  return el('section', {}, el('h3', {}, 'Keys and values'), el('dl', {}, ...rows), ...more);
+  return section('Keys and values', el('dl', {}, ...rows), ...more);
 }
 
 function historySection(history, isOwn) {
-  const title = el('h3', {}, 'History');
   if (history.length === 0) {
-    return el('section', {}, title, el('p', { class: 'muted' }, 'No events since the agent started, or they are no longer stored.'));
+    return section('History', el('p', { class: 'muted' }, 'No events since the agent started, or they are no longer stored.'));
   }
-  return el('section', {}, title, el('ol', { class: 'history' }, ...history.map((event) => historyEntry(event, isOwn))));
+  return section('History', el('ol', { class: 'history' }, ...history.map((event) => historyEntry(event, isOwn))));
 }
 
 function historyEntry(event, isOwn) {
@@ -198,7 +214,8 @@ function historyEntry(event, isOwn) {
   if (event.probe) text = ['a probe by this agent failed', probeDetails(event.probe)];
   else if (event.type === 'service') text = describeServiceEvent(event);
   else text = [event.type, ...newAddress, reasonElement(event, isOwn)];
-  return el('li', { 'data-mark': eventMark(event) }, timeElement(event.time), el('div', {}, ...text));
+  return el('li', { 'data-key': eventKey(event), 'data-mark': eventMark(event) },
+    timeElement(event.time), el('div', {}, ...text));
 }
 
 /** Describes the pings of a failed probe, and what the relays answered. */

@@ -1,13 +1,17 @@
 // The list of events, their descriptions, and announcements for screen readers.
 
-import { byId, el, printable } from './dom.js';
+import { byId, el, patch, printable } from './dom.js';
 import * as format from './format.js';
 import { stateOf } from './instances.js';
 
 /** Maximum number of events in the list. */
 const MAX_LISTED = 200;
-/** Maximum number of events for the histories of members. The agent has the same limit. */
-const MAX_STORED = 512;
+/** Maximum number of stored events of services, and of other events. The agent has the same limits. */
+export const MAX_STORED = 512;
+/** More equal changes of a member's instances than this share an entry. */
+const MAX_UNFOLDED = 3;
+/** Maximum milliseconds between two changes in such an entry. */
+const FOLD_GAP = 5_000;
 /** Milliseconds between two announcements. */
 const ANNOUNCE_INTERVAL = 5_000;
 /** Maximum length of a payload in the list. */
@@ -70,13 +74,47 @@ export function reasonElement({ type, name, by, reason, changed, old_address: ol
   return el('span', { class: 'reason' }, ...parts);
 }
 
-/** Describes a change of the health of an instance. */
-export function describeServiceEvent({ service, id, member, old_status: old, status, reason }) {
+/** Describes a change of the health of an instance, or an entry of `fold`. */
+export function describeServiceEvent({ service, id, member, old_status: old, status, reason, folded }) {
+  if (folded !== undefined) return describeFolded(folded);
   const name = id.toLowerCase() === service ? service : `${service} (${id})`;
   const why = reason ?? (old && statusText(old, true));
   return [nameElement(name), ' on ', nameElement(member), ` ${printable(statusText(status))}`,
     ...(why ? [el('span', { class: 'reason' }, el('bdi', {}, printable(why)))] : [])];
 }
+
+function describeFolded(events) {
+  const [{ member, status, reason }] = events;
+  const services = [...new Set(events.map(({ service }) => service))].sort();
+  const names = `${services.slice(0, MAX_UNFOLDED).join(', ')}${services.length > MAX_UNFOLDED ? ', …' : ''}`;
+  const why = reason && events.every((event) => event.reason === reason) ? `: ${reason}` : '';
+  const verb = statusText(status).replace(/^is/, 'are').replace(/^has/, 'have');
+  return [`${format.count(events.length, 'instance')} on `, nameElement(member), ` ${printable(verb)}`,
+    el('span', { class: 'reason' }, el('bdi', {}, printable(names)), el('bdi', {}, printable(why)))];
+}
+
+/**
+ * Replaces many equal changes of a member's instances by one entry, which has them in `folded`. They
+ * would push their cause out of view. Both lists have the newest first.
+ */
+export function fold(events) {
+  const groups = [];
+  const latestOf = new Map();
+  for (const event of events.toReversed()) {
+    const group = event.type === 'service' ? latestOf.get(event.member) : undefined;
+    const last = group?.at(-1);
+    if (group && last.status === event.status && Date.parse(event.time) - Date.parse(last.time) <= FOLD_GAP) {
+      group.push(event);
+    } else {
+      groups.push([event]);
+      if (event.type === 'service') latestOf.set(event.member, groups.at(-1));
+    }
+  }
+  return groups.flatMap((group) => (group.length > MAX_UNFOLDED ? { ...group[0], folded: group } : group)).reverse();
+}
+
+/** Returns a text that differs between events, for `data-key`. */
+export const eventKey = ({ time, type, name, member, id }) => JSON.stringify([time, type, name ?? member, id]);
 
 function describeUserEvent(event) {
   const payload = event.payload_left_out ? '(payload left out)'
@@ -97,42 +135,34 @@ export function eventMark(event) {
 export class Events {
   constructor() {
     this.list = byId('events');
-    /** Events for the histories of members, the oldest first. */
+    /** The newest first. */
     this.stored = [];
-    /** Elements to add to the list in the next frame. */
-    this.newItems = [];
+    /** The day on which the list was drawn. Times of other days have a date. */
+    this.shownOn = null;
     /** Texts for the next announcement. */
     this.announcements = [];
     this.announcedAt = -Infinity;
   }
 
-  /** Adds an event. Changes of state are announced if it is `live`, not a past event. */
-  add(event, live) {
-    if (event.type !== 'service') this.stored.push(event);
-    if (this.stored.length > MAX_STORED) this.stored.shift();
-    if (this.newItems.length === 0) requestAnimationFrame(() => this.showNewItems());
-    this.newItems.push(createItem(event));
+  /** Adds events, the oldest first. Changes of state are announced if they are `live`, not past ones. */
+  add(events, live) {
+    if (events.length === 0 && this.shownOn === format.today()) return;
+    this.shownOn = format.today();
+    const counts = { service: 0, other: 0 };
+    const hasRoom = ({ type }) => (counts[type === 'service' ? type : 'other'] += 1) <= MAX_STORED;
+    this.stored = [...events.toReversed(), ...this.stored].filter(hasRoom);
+    patch(this.list, fold(this.stored).slice(0, MAX_LISTED).map(createItem));
+    byId('no-events').hidden = this.stored.length > 0;
     if (!live) return;
-    if (event.type === 'service') this.announce(`${event.service} on ${event.member} ${statusText(event.status)}`);
-    else if (event.old_state !== event.state) this.announce(`${event.name} ${verbOf(event.type)}`);
-  }
-
-  /** Adds a separator line with a text. */
-  addSeparator(text) {
-    this.list.prepend(el('li', { class: 'separator' }, text));
-    byId('no-events').hidden = true;
-  }
-
-  showNewItems() {
-    this.list.prepend(...this.newItems.slice(-MAX_LISTED).reverse());
-    this.newItems = [];
-    while (this.list.childElementCount > MAX_LISTED) this.list.lastElementChild.remove();
-    byId('no-events').hidden = true;
+    for (const event of events) {
+      if (event.type === 'service') this.announce(`${event.service} on ${event.member} ${statusText(event.status)}`);
+      else if (event.old_state !== event.state) this.announce(`${event.name} ${verbOf(event.type)}`);
+    }
   }
 
   /** Returns the stored events of a member, the newest first. */
   of(member) {
-    return this.stored.filter((event) => event.name === member && 'address' in event).reverse();
+    return this.stored.filter((event) => event.name === member && 'address' in event);
   }
 
   /** Announces a change of state to screen readers. Changes in quick succession share one text. */
@@ -150,12 +180,13 @@ export class Events {
   }
 }
 
-/** Returns the time of an event. The date is in the tooltip. */
+/** Returns the time of an event. The tooltip always has the date. */
 export const timeElement = (time) =>
   el('time', { datetime: time, title: format.dateTime(time) }, format.clock(time));
 
 function createItem(event) {
+  if (event.type === 'restart') return el('li', { class: 'separator' }, 'The agent has restarted.');
   // The time of missed events is unknown.
   const time = event.time === undefined ? el('time', {}, 'earlier') : timeElement(event.time);
-  return el('li', { 'data-mark': eventMark(event) }, time, el('div', {}, ...describe(event)));
+  return el('li', { 'data-key': eventKey(event), 'data-mark': eventMark(event) }, time, el('div', {}, ...describe(event)));
 }

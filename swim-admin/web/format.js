@@ -1,5 +1,7 @@
 // Formats numbers and times for people.
 
+import { agentTime } from './clock.js';
+
 /** Formats milliseconds in the largest unit: `now`, `12 s`, `5 min`, `3 h`, `2 d`. */
 export function age(ms) {
   if (ms < 1_000) return 'now';
@@ -18,12 +20,17 @@ export function roundTrip(ms) {
   return ms < 100 ? `${ms.toFixed(1)} ms` : `${Math.round(ms)} ms`;
 }
 
-/** Formats an RFC 3339 time as the time of day in the browser's time zone. */
+/** Formats a time in the browser's time zone, with its date unless that is today. */
 export function clock(time) {
   const date = new Date(time);
   const twoDigits = (number) => String(number).padStart(2, '0');
-  return [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(':');
+  const timeOfDay = [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(':');
+  if (date.toDateString() === today()) return timeOfDay;
+  return `${[date.getFullYear(), date.getMonth() + 1, date.getDate()].map(twoDigits).join('-')} ${timeOfDay}`;
 }
+
+/** Returns a text that changes at midnight. */
+export const today = () => new Date(agentTime()).toDateString();
 
 /** Formats a time with its date. */
 export const dateTime = (time) => new Date(time).toLocaleString();

@@ -6,9 +6,9 @@ import { shortened } from './table.js';
 
 const firstNames = (names) => names.slice(0, 3).map(shortened).join(', ') + (names.length > 3 ? ', …' : '');
 
-/** Names the services that have failed completely, and those that have failed in part. */
+/** Names the services without a healthy instance, and those that have failed in part. */
 function serviceNotes(services) {
-  const lists = [['down', services.names('dead')], ['degraded', services.names('suspect')]];
+  const lists = Object.entries(services?.troubledNames() ?? {});
   return lists.filter(([, names]) => names.length > 0).map(([word, names]) => `${word}: ${firstNames(names)}`);
 }
 
@@ -22,8 +22,8 @@ function show(severity, parts, ...notes) {
   patch(byId('headline-note'), notes);
 }
 
-/** Shows the state of the cluster. `counts` has the number of members in each state. */
-export function showHeadline({ problems }, counts, services) {
+/** Shows the state of the cluster. `services` is null if their data is old. */
+export function showHeadline({ problems, members: counts }, services) {
   const tally = Object.entries(counts).filter(([, count]) => count > 0)
     .map(([state, count]) => `${count.toLocaleString('en')} ${state}`).join(', ');
   if (problems.length === 0) {
@@ -35,7 +35,8 @@ export function showHeadline({ problems }, counts, services) {
   const parts = problems.map(({ text, in_services: inServices }, index) => {
     const shown = index === 0 ? capitalized(text) : text;
     const content = inServices ? el('a', { href: '#services' }, shown) : shown;
-    return el('span', {}, content, index < problems.length - 1 ? ', ' : null);
+    // A focused link stays on its problem when the number changes.
+    return el('span', { 'data-key': text.replace(/\d/g, '') }, content, index < problems.length - 1 ? ', ' : null);
   });
   const notes = problems.flatMap(({ note }) => (note ? span(`; ${note}`) : []));
   const names = serviceNotes(services).map((note) => span(`; ${note}`, { class: 'service-names' }));

@@ -21,9 +21,11 @@ const AVOIDED = {
   flapping: 'its host has failed repeatedly',
 };
 
-/** Maximum number of tags and of characters of a reason, except in the details of a member. */
-const MAX_TAGS = 6;
+/** Maximum number of labels and of characters of a reason, except in the details of a member. */
+const MAX_LABELS = 6;
 const MAX_REASON_LENGTH = 160;
+/** The key of the metadata from which the agent takes the field `priority`. */
+const PRIORITY_KEY = 'swim_priority';
 
 /** Returns the state whose colour a status has. */
 export const stateOf = (status) => STATUSES[status]?.state ?? 'left';
@@ -53,26 +55,35 @@ export const addressOf = ({ address, host, port }) => address ?? (port ? `${host
 
 const text = (value, attributes = {}) => el('bdi', attributes, printable(value));
 
+/** Returns the priority, the tags and the metadata of an instance, as short texts. */
+export function labelsOf({ priority, tags, metadata = {} }) {
+  const hasPriority = priority !== undefined;
+  const pairs = Object.entries(metadata).filter(([key]) => !(hasPriority && key === PRIORITY_KEY));
+  return [...(hasPriority ? [`priority ${priority}`] : []), ...tags, ...pairs.map(([key, value]) => `${key}=${value}`)];
+}
+
 /** Returns the row of an instance below its service. */
 export function rowOfService(instance) {
-  const { member, tags, reason } = instance;
-  const more = tags.length - MAX_TAGS;
+  const { member, reason } = instance;
+  const labels = labelsOf(instance);
+  const more = labels.length - MAX_LABELS;
   return row(instance, el('a', { href: memberUrl(member), 'data-member': member }, text(member)), {
-    tags: more > 0 ? [...tags.slice(0, MAX_TAGS), `and ${more} more`] : tags,
+    labels: more > 0 ? [...labels.slice(0, MAX_LABELS), `and ${more} more`] : labels,
     reason: reason.length > MAX_REASON_LENGTH ? `${reason.slice(0, MAX_REASON_LENGTH)}…` : reason,
   });
 }
 
 /** Returns the row of an instance in the details of its member. */
-export const rowOfMember = (instance) => row(instance, text(instance.service), instance);
+export const rowOfMember = (instance) =>
+  row(instance, text(instance.service), { labels: labelsOf(instance), reason: instance.reason });
 
-function row(instance, title, { tags, reason }) {
-  const { service, id, status } = instance;
+function row(instance, title, { labels, reason }) {
+  const { service, id, member, status } = instance;
   const state = stateOf(status);
-  return el('li', { class: 'instance', 'data-state': state },
+  return el('li', { class: 'instance', 'data-key': JSON.stringify([member, id]), 'data-state': state },
     el('span', { class: 'chip', 'data-state': state }, printable(status)),
     el('span', { class: 'title' }, title, ' ', id.toLowerCase() === service ? null : text(id, { class: 'muted' })),
     text(addressOf(instance), { class: 'address muted' }),
-    el('span', { class: 'tags' }, ...tags.map((tag) => text(tag, { class: 'pair' }))),
+    el('span', { class: 'tags' }, ...labels.map((label) => text(label, { class: 'pair' }))),
     reason === '' ? null : el('span', { class: 'reason' }, text(reason.replace(/\s+/g, ' '))));
 }

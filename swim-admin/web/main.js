@@ -1,53 +1,68 @@
-// Entry point of the page: creates its parts, follows the event stream and polls the agent's state.
+// Entry point of the page: creates its parts, and the sources from which they get their data.
 
-import { ErrorResponse, TokenError, getJson, readEvents, storeToken } from './api.js';
+import { getEvents, getJson } from './api.js';
 import { Detail } from './detail.js';
 import { byId, el, printable, setText } from './dom.js';
-import { Events } from './events.js';
+import { Events, MAX_STORED } from './events.js';
 import * as format from './format.js';
 import { showHeadline, showUnknownHeadline } from './headline.js';
 import { Plot, newSamples } from './plot.js';
 import { Services } from './services.js';
+import { Source, startPolling } from './sources.js';
 import { STATES, Store } from './store.js';
 import { Table } from './table.js';
+import { resumeAfterReload } from './token.js';
 
-/** Number of past events to load when the page opens. */
-const BACKLOG = 100;
-/** Milliseconds between two attempts to reconnect. */
-const RECONNECT_INTERVAL = 2_000;
-/** Milliseconds between two requests for the agent's state. */
-const POLL_INTERVAL = 2_000;
-/**
- * Milliseconds after which a hidden page closes its event stream. Browsers allow only a few
- * connections to each agent.
- */
-const HIDDEN_TIMEOUT = 10_000;
 /** Shortest and longest time span of the plots in milliseconds. */
 const MIN_SPAN = 60_000;
 const MAX_SPAN = 600_000;
+/** Milliseconds for which the page reports a restart of the agent. */
+const RESTART_NOTICE = 30_000;
 
 let info = null;
 let samples = [];
 let lastEventId = null;
-/** Time at which the agent stopped responding, or null. */
-let lostSince = null;
 
 const events = new Events();
-const detail = new Detail({ eventsOf: (name) => events.of(name), onToggle: showTitle });
+const detail = new Detail({
+  eventsOf: (name) => events.of(name),
+  onToggle() {
+    detailSource.reset();
+    showTitle();
+  },
+});
 const table = new Table({
   members: () => store.members,
   counts: () => store.counts(),
   openDetail: (name) => detail.open(name),
   ownName: () => info?.name,
+  onOtherRows: () => memberSource.hurry(),
 });
-const services = new Services({ openDetail: (name) => detail.open(name), onChange: showClusterState });
-const store = new Store({
-  onChange() {
-    table.update();
-    catchUpWithTable();
-  },
-  visibleNames: () => table.visibleNames(),
+const services = new Services({ openDetail: (name) => detail.open(name) });
+const store = new Store({ visibleNames: () => table.visibleNames() });
+
+const infoSource = new Source({
+  name: 'summary', panes: [byId('headline'), byId('facts')], interval: 1_500, load: loadInfo,
 });
+const memberSource = new Source({
+  name: 'members', panes: [byId('members')], interval: 2_000, load: loadMembers,
+});
+const serviceSource = new Source({
+  name: 'services',
+  panes: [byId('services')],
+  interval: 2_000,
+  load: () => services.load(info.services),
+  isShown: () => info?.services?.services > 0 || info?.services?.lost > 0 || services.all.length > 0,
+});
+const detailSource = new Source({
+  name: 'details',
+  panes: [byId('detail-body')],
+  interval: 1_500,
+  load: () => detail.load(),
+  isShown: () => detail.name !== null,
+});
+new Source({ name: 'events', panes: [byId('events')], interval: 500, load: loadEvents });
+new Source({ name: 'plots', panes: [byId('plots')], interval: 2_000, load: loadSamples });
 
 const formatRate = (value) => `${format.number(value)}/s`;
 const formatByteRate = (value) => `${format.bytes(value)}/s`;
@@ -85,17 +100,9 @@ function localHealthFact({ isolated, local_health: score }) {
   return [term, `degraded, ${score} of 8`, 'this agent may have a network or load problem', true];
 }
 
-/** Gets the problems at once if the table has other failed members, so that the two agree. */
-async function catchUpWithTable() {
-  const differs = (state) => info !== null && info.members[state] !== store.counts()[state];
-  // After an error, the event stream fails too and reports it.
-  if (['dead', 'suspect'].some(differs)) await pollInfo().catch(() => {});
-  showClusterState();
-}
-
 function showClusterState() {
-  if (lostSince !== null) showUnknownHeadline('the page has no connection to the agent');
-  else if (info !== null && store.members.size > 0) showHeadline(info, store.counts(), services);
+  if (infoSource.isOld) showUnknownHeadline('the page has no current data from the agent');
+  else if (info !== null) showHeadline(info, serviceSource.isOld ? null : services);
 }
 
 function showTitle() {
@@ -112,7 +119,6 @@ function showInfo() {
   setText(byId('self-facts'), `at ${info.address}, version ${info.version}, up\u00a0${uptime}`);
   byId('restricted').hidden = !info.restricted;
   showTitle();
-  showClusterState();
   const box = byId('facts');
   for (const [index, [term, value, note, warns]] of agentFacts(info).entries()) {
     const fact = box.children[index] ?? box.appendChild(
@@ -123,143 +129,57 @@ function showInfo() {
   }
 }
 
-/**
- * Shows the state of the connection as `label`, and `text` in the banner below the header. Null
- * hides the banner, unless it reports a restart.
- */
-function showConnection(state, label, text) {
-  byId('connection').dataset.state = state;
-  setText(byId('connection-text'), label);
-  const banner = byId('banner');
-  if (text !== null || banner.dataset.state !== 'restarted') showBanner(state, text);
-  document.body.classList.toggle('stale', state === 'lost');
-}
-
-/** Shows a text in the banner below the header. Null hides the banner. */
-function showBanner(state, text) {
-  const banner = byId('banner');
-  banner.hidden = text === null;
-  banner.dataset.state = state;
-  setText(banner, text ?? '');
-  // Some screen readers ignore regions that were hidden, so a second element announces the text.
-  if (text !== null) setText(byId('announce'), text);
-}
-
-function onConnected() {
-  lostSince = null;
-  showConnection('live', 'live', null);
-  store.reload();
-}
-
-/** Handles a lost or rejected connection. */
-function onDisconnected(error) {
-  lostSince ??= new Date();
-  showClusterState();
-  if (error instanceof TokenError) {
-    askForToken(error);
-    return;
-  }
-  const reason = error instanceof ErrorResponse ? printable(error.message) : 'the agent does not answer';
-  showConnection('lost', 'lost', `Since ${format.clock(lostSince)}, ${reason}. The data below is outdated. Retrying.`);
-}
-
-function askForToken(error) {
-  showConnection('lost', 'no token', null);
-  const dialog = byId('token-dialog');
-  if (dialog.open) return;
-  setText(byId('token-error'), error.tokenSent ? error.message : '');
-  byId('token').value = '';
-  dialog.showModal();
-}
-
-byId('token-form').addEventListener('submit', () => {
-  storeToken(byId('token').value.trim());
-});
-
-/** Resolves when the token dialog is closed. */
-function tokenDialogClosed() {
-  const dialog = byId('token-dialog');
-  if (!dialog.open) return Promise.resolve();
-  return new Promise((resolve) => dialog.addEventListener('close', resolve, { once: true }));
-}
-
-/** Resolves when the page is visible. */
-function pageVisible() {
-  if (!document.hidden) return Promise.resolve();
-  return new Promise((resolve) => document.addEventListener('visibilitychange', resolve, { once: true }));
-}
-
-/** Returns a controller that aborts when the page has been hidden for `HIDDEN_TIMEOUT`. */
-function abortWhenHidden() {
-  const controller = new AbortController();
-  let timer = null;
-  const restartTimer = () => {
-    clearTimeout(timer);
-    if (document.hidden) timer = setTimeout(() => controller.abort(), HIDDEN_TIMEOUT);
-  };
-  document.addEventListener('visibilitychange', restartTimer, { signal: controller.signal });
-  restartTimer();
-  return controller;
-}
-
-const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-
-/** Follows the event stream forever. Its state is the state of the connection. */
-async function followEvents() {
-  for (;;) {
-    const startedAt = performance.now();
-    // The stream begins with past events, which a screen reader should not announce.
-    let live = false;
-    const hidden = abortWhenHidden();
-    try {
-      await readEvents({
-        backlog: BACKLOG,
-        lastId: lastEventId,
-        signal: hidden.signal,
-        onOpen() {
-          onConnected();
-          setTimeout(() => {
-            live = true;
-            byId('announce').setAttribute('aria-busy', 'false');
-          }, 1_000);
-        },
-        onEvent(id, event) {
-          markRestart(id);
-          events.add(event, live);
-          if (event.type === 'service') services.markChanged();
-          else if ('address' in event) store.reloadMember(event.name);
-          if (event.name !== undefined && event.name === detail.name) detail.refresh();
-        },
-      });
-    } catch (error) {
-      if (hidden.signal.aborted) showConnection('away', 'paused', null);
-      else onDisconnected(error);
-    }
-    hidden.abort();
-    await tokenDialogClosed();
-    await pageVisible();
-    await sleep(Math.max(200, RECONNECT_INTERVAL - (performance.now() - startedAt)));
-  }
-}
-
-/** Marks a restart in the event list. The first half of an event ID identifies the agent's run. */
-function markRestart(id) {
-  const run = (text) => text.slice(0, text.indexOf('-'));
-  if (lastEventId !== null && run(lastEventId) !== run(id)) events.addSeparator('The agent has restarted.');
-  lastEventId = id;
-}
-
-async function pollInfo() {
+async function loadInfo() {
   const previous = info;
   info = await getJson('/v1/info');
   if (previous !== null && info.started !== previous.started) showRestart();
+  // The panes must agree with the headline.
+  const hasChanged = (field) => JSON.stringify(info[field]) !== JSON.stringify(previous?.[field]);
+  if (hasChanged('members')) memberSource.hurry();
+  if (hasChanged('services')) serviceSource.hurry();
   showInfo();
 }
 
-/** Requests the agent's state and new samples, and shows both. */
-async function poll() {
-  await pollInfo();
-  const series = await getJson(samples.length === 0 ? '/v1/series' : '/v1/series?last=5');
+function showRestart() {
+  const text = `The agent has restarted at ${format.clock(info.started)}.`;
+  setText(byId('restarted'), text);
+  setText(byId('announce'), text);
+  byId('restarted').hidden = false;
+  setTimeout(() => { byId('restarted').hidden = true; }, RESTART_NOTICE);
+}
+
+async function loadMembers(isAfterGap) {
+  if (isAfterGap) store.markAllChanged();
+  const isWhole = await store.load();
+  table.update();
+  return isWhole;
+}
+
+async function loadEvents() {
+  const { events: latest, id } = await getEvents(lastEventId, MAX_STORED);
+  // The first half of an ID identifies the agent's run.
+  const run = (text) => text.slice(0, text.indexOf('-'));
+  const hasRestarted = lastEventId !== null && run(lastEventId) !== run(id);
+  if (hasRestarted) store.markAllChanged();
+  // The first response has past events, which a screen reader should not announce.
+  events.add(hasRestarted ? [{ type: 'restart' }, ...latest] : latest, lastEventId !== null);
+  byId('announce').setAttribute('aria-busy', 'false');
+  latest.forEach(reloadSubject);
+  lastEventId = id;
+}
+
+/** Requests again what an event has changed. */
+function reloadSubject(event) {
+  if (event.type === 'user' || event.type === 'query') return;
+  if (event.type === 'missed') store.markAllChanged();
+  else if (event.type !== 'service') store.markChanged(event.name);
+  (event.type === 'service' ? serviceSource : memberSource).hurry();
+  infoSource.hurry();
+  if ((event.member ?? event.name) === detail.name) detailSource.hurry();
+}
+
+async function loadSamples(isAfterGap) {
+  const series = await getJson(isAfterGap ? '/v1/series' : '/v1/series?last=5');
   samples.push(...newSamples(samples, series, performance.now()));
   const end = samples.at(-1)?.at;
   samples = samples.filter((sample) => end - sample.at <= MAX_SPAN);
@@ -267,29 +187,7 @@ async function poll() {
   for (const plot of plots) plot.draw(samples, Math.max(span, MIN_SPAN));
 }
 
-function showRestart() {
-  showBanner('restarted', `The agent has restarted at ${format.clock(info.started)}.`);
-  setTimeout(() => { if (byId('banner').dataset.state === 'restarted') showBanner('live', null); }, 30_000);
-}
-
-/** Polls the agent's state while the page is visible. */
-async function pollWhileVisible() {
-  for (;;) {
-    if (!document.hidden && !byId('token-dialog').open) {
-      try {
-        await poll();
-        store.refresh();
-        services.refresh(info.services);
-        if (detail.name !== null) await detail.refresh();
-      } catch {
-        // The event stream fails too and reports the error.
-      }
-    }
-    await sleep(POLL_INTERVAL);
-  }
-}
-
 setInterval(() => { if (!document.hidden) table.updateRows(); }, 1_000);
 detail.followUrl();
-followEvents();
-pollWhileVisible();
+resumeAfterReload();
+startPolling(showClusterState);

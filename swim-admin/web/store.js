@@ -10,26 +10,19 @@ const SMALL_CLUSTER = 300;
 const MAX_NAMES = 50;
 /** Maximum number of characters for the names in one request. */
 const MAX_NAMES_LENGTH = 12_000;
-/** Milliseconds between an event and the request. Related events share the request. */
-const REQUEST_DELAY = 150;
-/** Milliseconds between two requests for all members of a small cluster. */
-const SMALL_RELOAD_INTERVAL = 3_000;
-/** The same for a larger cluster. */
+/** Milliseconds between two requests for all members of a larger cluster. */
 const LARGE_RELOAD_INTERVAL = 60_000;
-/** The same for a larger cluster while many members change. */
-const LARGE_RELOAD_PAUSE = 5_000;
+/** The same while many members change. */
+const LARGE_RELOAD_PAUSE = 3_000;
 
 export class Store {
-  /** Calls `onChange()` after each response. `visibleNames()` returns the names on the screen. */
-  constructor({ onChange, visibleNames }) {
+  /** `visibleNames()` returns the names on the screen. */
+  constructor({ visibleNames }) {
     this.members = new Map();
-    this.onChange = onChange;
     this.visibleNames = visibleNames;
-    this.namesToLoad = new Set();
-    this.loadAll = true;
+    this.changedNames = new Set();
+    this.haveAllChanged = true;
     this.loadedAllAt = -Infinity;
-    this.timer = null;
-    this.loading = false;
   }
 
   /** Returns the number of members in each state. */
@@ -39,69 +32,56 @@ export class Store {
     return counts;
   }
 
-  /** Requests a member again after an event. */
-  reloadMember(name) {
-    this.namesToLoad.add(name);
-    this.schedule();
+  /** Notes that a member has had an event. */
+  markChanged(name) {
+    this.changedNames.add(name);
   }
 
-  /** Requests all members as soon as possible. */
-  reload() {
-    this.loadAll = true;
-    this.loadedAllAt = -Infinity;
-    this.schedule();
+  /** Notes that events may have been missed. */
+  markAllChanged() {
+    this.haveAllChanged = true;
   }
 
-  schedule() {
-    if (this.timer === null && !this.loading) this.timer = setTimeout(() => this.run(), REQUEST_DELAY);
-  }
-
-  /** Refreshes values that change without an event, such as the time of the last contact. */
-  refresh() {
-    const elapsed = performance.now() - this.loadedAllAt;
-    const small = this.members.size <= SMALL_CLUSTER;
-    if (elapsed >= (small ? SMALL_RELOAD_INTERVAL : LARGE_RELOAD_INTERVAL)) this.loadAll = true;
-    else if (small) return;
-    else for (const name of this.visibleNames()) this.namesToLoad.add(name);
-    this.schedule();
-  }
-
-  async run() {
-    this.timer = null;
-    this.loading = true;
-    try {
-      await this.load();
-      this.onChange();
-    } catch {
-      // The next refresh tries again. The event stream reports the lost connection.
-    }
-    this.loading = false;
-    if (this.namesToLoad.size > 0) this.schedule();
-  }
-
+  /**
+   * Requests all members, or in a large cluster the changed and the visible ones. Returns false if
+   * changed members have to wait for a later call.
+   */
   async load() {
-    const large = this.members.size > SMALL_CLUSTER;
-    const changed = this.namesToLoad.size;
-    if (changed > MAX_NAMES || (!large && changed > 0)) this.loadAll = true;
-    const pauseIsOver = performance.now() - this.loadedAllAt >= (large ? LARGE_RELOAD_PAUSE : 0);
-    if (this.loadAll && pauseIsOver) {
-      this.namesToLoad.clear();
-      const { members } = await getJson('/v1/members');
-      this.loadAll = false;
-      this.loadedAllAt = performance.now();
-      this.members = new Map(members.map((member) => [member.name, prepare(member)]));
-    } else if (changed > 0) {
-      await this.loadSome();
+    const changed = this.changedNames;
+    const needsAll = this.haveAllChanged || changed.size > MAX_NAMES;
+    const pause = needsAll ? LARGE_RELOAD_PAUSE : LARGE_RELOAD_INTERVAL;
+    const getsAll = this.members.size <= SMALL_CLUSTER || performance.now() - this.loadedAllAt >= pause;
+    // Events that arrive during the request count for the next one.
+    this.changedNames = new Set();
+    this.haveAllChanged = needsAll && !getsAll;
+    try {
+      if (getsAll) await this.loadAll();
+      else await this.loadNamed(new Set([...this.visibleNames(), ...(needsAll ? [] : changed)]));
+    } catch (error) {
+      this.markAllChanged();
+      throw error;
     }
+    return getsAll || !needsAll;
   }
 
-  async loadSome() {
+  async loadAll() {
+    const { members } = await getJson('/v1/members');
+    this.loadedAllAt = performance.now();
+    this.members = new Map(members.map((member) => [member.name, prepare(member)]));
+  }
+
+  async loadNamed(waiting) {
+    while (waiting.size > 0) await this.loadSome(waiting);
+  }
+
+  /** Requests as many members as fit into a URL, and removes their names from `waiting`. */
+  async loadSome(waiting) {
     const names = [];
     let length = 0;
-    for (const name of this.namesToLoad) {
+    for (const name of waiting) {
       const pattern = encodeURIComponent(escapePattern(name));
       if (names.length > 0 && length + pattern.length > MAX_NAMES_LENGTH) break;
-      this.namesToLoad.delete(name);
+      waiting.delete(name);
       names.push(name);
       length += pattern.length + 3;
       if (names.length === MAX_NAMES) break;

@@ -1,8 +1,9 @@
 // The table of members, with filter, order and pages. Rows are updated in place, so that focus and
 // text selection stay.
 
-import { byId, el, printable, setAttribute, setText } from './dom.js';
+import { arrange, byId, el, printable, setAttribute, setText } from './dom.js';
 import * as format from './format.js';
+import { Pager } from './pager.js';
 import { memberUrl } from './route.js';
 import { STATES } from './store.js';
 
@@ -57,15 +58,17 @@ export class Table {
   /**
    * `members()` returns all members by name, and `counts()` their number in each state.
    * `openDetail(name)` shows the details of one, and `ownName()` returns the name of this agent.
+   * `onOtherRows()` follows each action that shows other members.
    */
-  constructor({ members, counts, openDetail, ownName }) {
+  constructor({ members, counts, openDetail, ownName, onOtherRows }) {
     this.members = members;
     this.counts = counts;
     this.openDetail = openDetail;
     this.ownName = ownName;
     this.sort = { column: COLUMNS.find(({ key }) => key === 'state'), descending: false };
     this.hiddenStates = new Set();
-    this.page = 0;
+    this.onOtherRows = onOtherRows;
+    this.pager = new Pager(byId('pager'), ROWS_PER_PAGE, () => this.showPage(this.pager.page));
     /** The row elements by member name. */
     this.rows = new Map();
     this.membersOnPage = [];
@@ -79,8 +82,6 @@ export class Table {
 
   addListeners() {
     byId('filter').addEventListener('input', () => this.showPage(0));
-    byId('previous').addEventListener('click', () => this.showPage(this.page - 1));
-    byId('next').addEventListener('click', () => this.showPage(this.page + 1));
     const body = byId('rows');
     // A long name gets shorter when it loses the focus, which moves the rows under the pointer. So
     // the focus changes only when the click is complete.
@@ -140,8 +141,9 @@ export class Table {
   }
 
   showPage(page) {
-    this.page = page;
+    this.pager.page = page;
     this.update();
+    this.onOtherRows();
   }
 
   /** Returns the names on the current page. */
@@ -157,38 +159,18 @@ export class Table {
       && terms.every((term) => member.filterText.includes(term)));
     const { column, descending } = this.sort;
     matching.sort((a, b) => (descending ? -1 : 1) * column.compare(a, b) || byName(a, b));
-    const lastPage = Math.max(0, Math.ceil(matching.length / ROWS_PER_PAGE) - 1);
-    this.page = Math.min(Math.max(this.page, 0), lastPage);
-    const start = this.page * ROWS_PER_PAGE;
-    this.membersOnPage = matching.slice(start, start + ROWS_PER_PAGE);
+    this.membersOnPage = this.pager.select(matching);
     this.arrangeRows();
     this.updateRows();
-    this.showCounts(all, matching.length, lastPage);
+    this.showCounts(all, matching.length);
     byId('members').classList.toggle('without-metadata', all.every(({ pairs }) => pairs.length === 0));
   }
 
-  /** Adds, removes and moves rows. Rows that are in the right place are not touched. */
+  /** Adds, removes and moves rows. */
   arrangeRows() {
-    const body = byId('rows');
-    const focused = document.activeElement;
-    const wanted = new Set(this.visibleNames());
-    for (const [name, row] of this.rows) {
-      if (wanted.has(name)) continue;
-      row.remove();
-      this.rows.delete(name);
-    }
-    let next = body.firstElementChild;
-    for (const member of this.membersOnPage) {
-      let row = this.rows.get(member.name);
-      if (row === undefined) {
-        row = createRow(member);
-        this.rows.set(member.name, row);
-      }
-      if (row === next) next = next.nextElementSibling;
-      else body.insertBefore(row, next);
-    }
-    // A row loses the focus when it moves.
-    if (focused !== document.activeElement && body.contains(focused)) focused.focus({ preventScroll: true });
+    const rowOf = (member) => [member.name, this.rows.get(member.name) ?? createRow(member)];
+    this.rows = new Map(this.membersOnPage.map(rowOf));
+    arrange(byId('rows'), [...this.rows.values()]);
   }
 
   /** Updates the rows on the current page, including relative times. */
@@ -198,7 +180,7 @@ export class Table {
     }
   }
 
-  showCounts(all, matching, lastPage) {
+  showCounts(all, matching) {
     const counts = this.counts();
     for (const [state, { button, count }] of this.toggles) {
       setText(count, counts[state].toLocaleString('en'));
@@ -209,12 +191,6 @@ export class Table {
       : `${matching.toLocaleString('en')} of ${format.count(all.length, 'member')}`);
     byId('no-members').hidden = matching > 0;
     setText(byId('no-members'), all.length === 0 ? 'No members yet.' : 'No member matches.');
-    byId('pager').hidden = lastPage === 0;
-    const start = this.page * ROWS_PER_PAGE;
-    const end = start + this.membersOnPage.length;
-    setText(byId('page-range'), `${start + 1} to ${end} of ${matching.toLocaleString('en')}`);
-    byId('previous').disabled = this.page === 0;
-    byId('next').disabled = this.page === lastPage;
   }
 }
 

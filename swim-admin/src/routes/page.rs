@@ -41,17 +41,21 @@ files! {
     "/web/theme.js" SCRIPT "theme.js",
     "/web/main.js" SCRIPT "main.js",
     "/web/api.js" SCRIPT "api.js",
+    "/web/clock.js" SCRIPT "clock.js",
     "/web/detail.js" SCRIPT "detail.js",
     "/web/dom.js" SCRIPT "dom.js",
     "/web/events.js" SCRIPT "events.js",
     "/web/format.js" SCRIPT "format.js",
     "/web/headline.js" SCRIPT "headline.js",
     "/web/instances.js" SCRIPT "instances.js",
+    "/web/pager.js" SCRIPT "pager.js",
     "/web/plot.js" SCRIPT "plot.js",
     "/web/route.js" SCRIPT "route.js",
     "/web/services.js" SCRIPT "services.js",
+    "/web/sources.js" SCRIPT "sources.js",
     "/web/store.js" SCRIPT "store.js",
     "/web/table.js" SCRIPT "table.js",
+    "/web/token.js" SCRIPT "token.js",
 }
 
 /// Returns whether a path is a file of the page.

@@ -190,6 +190,7 @@ class Looks(PageTest):
 
     def test_phone_shows_members_without_scrolling(self) -> None:
         self.full()
+        self.agents[0].swim("service", "maintenance", "old", "off")
         self.agents[0].swim("service", "add", "web", "--port=80", "--check-ttl=1h")
         self.agents[0].swim("service", "fail", "web")
         self.until_headline("failure", "1 member dead, 1 service instance failing")

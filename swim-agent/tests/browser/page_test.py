@@ -119,7 +119,7 @@ class Members(PageTest):
         self.keys(Keys.ENTER)
         until("the details are there", lambda: "Round trip" in self.one("#detail").text)
         shown = self.one("#detail").text
-        for part in ["b", "alive", "role", "db", self.agents[1].bind, "History", "No events since the agent started"]:
+        for part in ["b", "alive", "role", "db", self.agents[1].bind, "History"]:
             self.assertIn(part, shown)
         self.assertTrue(self.js("return document.querySelector('#detail').contains(document.activeElement)"))
         self.keys(Keys.ESCAPE)
@@ -258,13 +258,13 @@ class Events(PageTest):
         a.swim("event", "first")
         until("the event is there", lambda: "first" in self.text("#events"))
         a.end()
-        until("the page says so", lambda: self.link() == "lost")
+        until("the page says so", lambda: self.link() == "outdated")
         self.assertIn("does not answer", self.one("#banner").text)
         self.until_headline("unknown", "State of the cluster unknown")
         self.picture("lost")
         a.start(until="ready")
         until("it is live again", lambda: self.link() == "live")
-        until("the page reports the restart", lambda: "has restarted" in self.text("#banner"))
+        until("the page reports the restart", lambda: "has restarted" in self.one("#restarted").text)
         b.swim("join", a.bind)
         a.swim("event", "second")
         until("events go on", lambda: "second" in self.text("#events"))
@@ -281,12 +281,12 @@ class Events(PageTest):
         look = """Object.defineProperty(document, 'hidden', { configurable: true, get: () => arguments[0] });
             document.dispatchEvent(new Event('visibilitychange'))"""
         self.js(look.replace("arguments[0]", "true"))
-        until("the stream is closed", lambda: self.link() == "paused")
-        self.assertFalse(self.one("#banner").is_displayed())
+        until("the data is marked", lambda: self.link() == "paused")
+        self.assertIn("This page was paused", self.one("#banner").text)
         a.swim("event", "unseen")
         self.js(look.replace("arguments[0]", "false"))
         until("the event is there", lambda: "unseen" in self.text("#events"))
-        self.assertEqual(self.link(), "live")
+        until("it is live again", lambda: self.link() == "live")
         shown_events = self.js("return [...document.querySelectorAll('#events .event-name:first-of-type')].map((who) => who.textContent)")
         self.assertEqual([shown_events.count("seen"), shown_events.count("unseen")], [1, 1])
 
@@ -349,24 +349,24 @@ def sample(time):
 
 INFO = {
     "name": "node-1", "cluster": "large", "address": "10.0.0.1:7946", "version": "0", "uptime_ms": 7_200_000,
-    "started": "2026-01-01T00:00:00.000Z", "members": {"alive": 9_990, "suspect": 0, "dead": 10, "left": 0},
+    "started": "2026-01-01T00:00:00.000Z", "members": {"alive": 2, "suspect": 0, "dead": 0, "left": 0},
     "local_health": 0, "ready": True, "unready": None, "updates_waiting": 0, "problems": [],
 }
 
 
-class FakeAgentAnswers(PageTest):
-    """Tests with a fake agent, for answers that a real one would not give within a test."""
+class FakeAgentTest(PageTest):
+    """Test with a fake agent, for answers that a real one would not give within a test."""
 
-    def fake(self, members, info=None, series=None, prefix="", **answers):
+    def fake(self, members, info=None, series=None, prefix="", more=None, **answers):
         with urllib.request.urlopen(self.agent("a").url) as answer:
             policy = answer.headers["content-security-policy"]
         answers = {f"/v1/members/{name}": answer for name, answer in answers.items()}
         fake = FakeAgent(policy, {"/v1/info": info or INFO, "/v1/members": {"members": members},
                                   "/v1/kv": {"entries": [], "total": 0},
                                   "/v1/series": series or {"interval_ms": 5000, "samples": []},
-                                  **answers}, prefix)
+                                  **answers, **(more or {})}, prefix)
         self.agents.append(fake)
-        self.open(fake)
+        self.driver.get(fake.url)
         return fake
 
     def asked_again(self, fake, path):
@@ -374,6 +374,8 @@ class FakeAgentAnswers(PageTest):
         before = fake.asked[path]
         until("the page has sent two more requests", lambda: fake.asked[path] >= before + 2)
 
+
+class FakeAgentAnswers(FakeAgentTest):
     def test_local_health_is_not_the_headline(self) -> None:
         self.fake([member(1), member(2)], info={**INFO, "local_health": 3})
         self.until_headline("ok", "All 2 members alive")
@@ -443,7 +445,7 @@ class FakeAgentAnswers(PageTest):
         self.assertEqual(self.one("#detail-name").text, whole, "the details show the whole name")
 
     def test_refreshed_details_change_only_differences(self):
-        answer = {"agent": "node-1", "member": member(0), "history": [happened("joined", state="alive")]}
+        answer = {"agent": "node-1", "member": member(0), "state_age_ms": 5000, "history": [happened("joined", state="alive")]}
         path = "/v1/members/node-0"
         fake = self.fake([member(0)], **{"node-0": answer})
         until("it is a row", lambda: len(self.rows()) == 1)
@@ -456,13 +458,13 @@ class FakeAgentAnswers(PageTest):
             for (const element of document.querySelectorAll('#detail *')) element.mine = true""")
         self.asked_again(fake, path)
         self.assertEqual(self.js("return window.changes"), 0)
-        answer["member"] = {**member(0), "age_ms": 65_000, "state": "suspect"}
-        answer["history"] = [happened("suspected", state="suspect", by="node-9"), *answer["history"]]
+        history = [happened("suspected", state="suspect", by="node-9", reason="rumor"), *answer["history"]]
+        answer.update(member={**member(0), "state": "suspect"}, state_age_ms=65_000, history=history)
         until("it is suspected", lambda: "suspected" in self.text("#detail .history"))
         self.assertIn("suspect for 1 min", self.text("#detail dl"))
         fresh = self.js("""return [...document.querySelectorAll('#detail *')].filter((element) => !element.mine)
             .map((element) => element.closest('li')?.textContent ?? element.outerHTML)""")
-        self.assertEqual({"suspected" in text for text in fresh}, {True}, fresh)
+        self.assertEqual({"suspected" in text or "node-9" in text for text in fresh}, {True}, fresh)
         answer["member"] = None
         until("the member was reaped", lambda: "no longer in the member list" in self.text("#detail-body"))
         self.assertIn("suspected", self.text("#detail .history"))

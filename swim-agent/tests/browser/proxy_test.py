@@ -8,7 +8,6 @@ import socket
 import subprocess
 import unittest
 
-from selenium.webdriver.common.keys import Keys
 from support import Agent, FakeAgent, PageTest, until
 
 # A plain `proxy_pass` replaces `Host` and buffers responses.
@@ -42,11 +41,6 @@ class Proxy(PageTest):
         self.lab.swim("ready", "--wait=60s", "--http-addr", url, "--ca-file=proxy.pem")
         return url
 
-    def enter_token(self, token: str) -> None:
-        until("the token is asked for", lambda: self.one("#token-dialog").is_displayed())
-        self.one("#token").send_keys(token, Keys.ENTER)
-        until("the page is live", lambda: self.link() == "live")
-
     def test_tls_proxy_serves_only_the_own_page(self) -> None:
         self.expected_lines = [r"status of 40[13]"]
         full, read = (self.lab.secret_file(it, it) for it in ("full", "read"))
@@ -61,7 +55,7 @@ class Proxy(PageTest):
 
         read.write_text("next")
         a.process.send(signal.SIGHUP)
-        until("the old token is refused", lambda: "rejected" in self.text("#token-error"))
+        self.until_token_dialog("rejected")
         b.swim("event", "second-deploy")
         self.enter_token("next")
         until("the missed event is shown", lambda: "second-deploy" in self.text("#events"))

@@ -73,6 +73,39 @@ class Services(PageTest):
         self.until_headline("ok", "All 2 members alive")
         until("the panel is hidden", lambda: not self.one("#services").is_displayed())
 
+    def test_crashed_instance_is_counted(self) -> None:
+        agents = self.cluster("a", "b", "c")
+        for agent in agents[1:]:
+            agent.swim("service", "add", "web", "--port=80")
+        self.open(agents[0])
+        passing = "passing b 127.0.0.1:80"
+        self.until_lines("web 2 of 2 healthy", passing, "passing c 127.0.0.1:80")
+        agents[2].end()
+        dead = "critical c 127.0.0.1:80 its member is dead"
+        self.until_lines("web 1 of 2 healthy", dead, passing)
+
+    def test_service_without_healthy_instance_is_a_problem(self) -> None:
+        a = self.agent("a")
+        a.swim("service", "add", "web", "--port=80", "--check-ttl=1h")
+        self.open(a)
+        self.until_headline("warning", "1 service without a healthy instance")
+        until("it is named", lambda: "down: web" in self.text("#headline-note"))
+        a.swim("service", "pass", "web")
+        self.until_headline("ok", "This agent is the only live member")
+        a.swim("service", "maintenance", "web", "on")
+        self.until_headline("warning", "1 service without a healthy instance")
+
+    def test_metadata_of_an_instance_is_shown(self) -> None:
+        a = self.agent("a")
+        a.swim("service", "add", "web", "--port=80", "--meta=version=<b>2")
+        a.swim("service", "add", "db", "--port=81")
+        self.open(a)
+        until("the services are shown", self.one("#services").is_displayed)
+        self.one("#service-filter").send_keys("version=")
+        self.until_lines("web 1 of 1 healthy", "passing a 127.0.0.1:80 version=<b>2")
+        self.one("#service-list a").click()
+        self.until_details("a", "version=<b>2")
+
     def test_ten_thousand_instances_stay_usable(self) -> None:
         instances = [instance("big", number) for number in range(5_000)]
         instances += [instance(f"s{number}", number) for number in range(5_000)]

@@ -13,6 +13,7 @@ from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.common.by import By
+from selenium.webdriver.common.keys import Keys
 
 import lab
 from lab import wait as until
@@ -48,7 +49,9 @@ class FakeAgent:
                     return self.answer(404, "application/json", b'{"error":"outside the prefix"}')
                 path = path.removeprefix(prefix)
                 if path == "/v1/events":
-                    return self.stay_silent()
+                    events = answers.get(path, []) if "last-event-id" not in self.headers else []
+                    frames = "".join(f"data: {json.dumps(event)}\n\n" for event in events)
+                    return self.answer(200, "text/event-stream", f"{frames}id: 1-0-0\n\n".encode())
                 if path in answers:
                     asked[path] += 1
                     answer = answers[path]
@@ -68,24 +71,16 @@ class FakeAgent:
                 self.end_headers()
                 self.wfile.write(body)
 
-            def stay_silent(self):
-                self.send_response(200)
-                self.send_header("content-type", "text/event-stream")
-                self.end_headers()
-                over.wait()
-
             def log_message(self, *args):
                 pass
 
         asked = self.asked = collections.Counter()
-        over = self.over = threading.Event()
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.server.daemon_threads = True
         self.url = "http://127.0.0.1:%d%s/" % (self.server.server_address[1], prefix)
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
 
     def end(self):
-        self.over.set()
         self.server.shutdown()
         self.server.server_close()
 
@@ -146,6 +141,22 @@ class PageTest(unittest.TestCase):
     def open(self, agent):
         self.driver.get(agent.url)
         until("the page is live", lambda: self.link() == "live")
+
+    def enter_token(self, token: str) -> None:
+        self.until_token_dialog()
+        self.one("#token").send_keys(token, Keys.ENTER)
+
+    def until_token_dialog(self, error: str = "") -> None:
+        # One script reads both, because the page may reload meanwhile.
+        shown = """return document.querySelector('#token-dialog')?.open
+            && document.querySelector('#token-error').textContent.includes(arguments[0])"""
+        until(f"the token is asked for, with {error!r}", lambda: self.js(shown, error))
+
+    def is_in_view(self, selector: str) -> bool:
+        """Returns whether an element is on the screen, with nothing above its centre."""
+        return bool(self.js("""const element = document.querySelector(arguments[0]);
+            const { x, y, width, height } = element.getBoundingClientRect();
+            return element.contains(document.elementFromPoint(x + width / 2, y + height / 2))""", selector))
 
     def link(self):
         return self.text("#connection-text")
