@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::body::Body;
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::{Stream, StreamExt as _, stream};
@@ -61,6 +63,17 @@ pub(crate) async fn chunked_json(text: JsonText) -> Result<Response, ApiError> {
         }
     };
     Ok(([("content-type", "application/json")], body).into_response())
+}
+
+/// Extracts the end of the client's input. It never comes behind another server than ours.
+pub(crate) struct EndOfInput(pub(crate) InputEnd);
+
+impl<S: Sync> FromRequestParts<S> for EndOfInput {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(Self(parts.extensions.get().cloned().unwrap_or_default()))
+    }
 }
 
 /// Responds with server-sent events until the stream ends. After the end of the client's input, only

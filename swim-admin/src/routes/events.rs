@@ -14,7 +14,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use swim_cluster::{EventItem, EventStream, MemberEvent, UserEvent};
-use swim_util::input_end::InputEnd;
 use swim_util::right::Grant;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -22,7 +21,7 @@ use crate::body::Parameters;
 use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::payload::PayloadBody;
-use crate::response::event_stream;
+use crate::response::{EndOfInput, event_stream};
 use crate::service_events::{ServiceEventBody, ServiceReader};
 use crate::time::rfc3339;
 use crate::{Admin, MAX_STREAMS, Shared};
@@ -159,7 +158,7 @@ pub(super) fn too_many_streams() -> String {
 pub(crate) async fn events(
     State(admin): Shared,
     Extension(grant): Extension<Grant>,
-    Extension(input_end): Extension<InputEnd>,
+    EndOfInput(input_end): EndOfInput,
     headers: HeaderMap,
     Parameters(EventsQuery { backlog, services, once }): Parameters<EventsQuery>,
 ) -> Result<Response, ApiError> {

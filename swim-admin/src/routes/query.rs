@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
-use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::header;
@@ -26,7 +25,7 @@ use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::patterns::Budget;
 use crate::payload::PayloadBody;
-use crate::response::{KEEP_ALIVE_INTERVAL, UNBUFFERED};
+use crate::response::{EndOfInput, KEEP_ALIVE_INTERVAL, UNBUFFERED};
 use crate::routes::members::split_condition;
 use crate::routes::send_event::with_broadcast_errors;
 use crate::time::millis;
@@ -152,7 +151,7 @@ pub(crate) fn describe() -> Operation {
 /// Responds with the answers until all members have answered or the query has timed out.
 pub(crate) async fn query(
     State(admin): Shared,
-    Extension(input_end): Extension<InputEnd>,
+    EndOfInput(input_end): EndOfInput,
     LargeBody(request): LargeBody<QueryRequest>,
 ) -> Result<Response, ApiError> {
     let permit = admin.queries.clone().try_acquire_owned();
