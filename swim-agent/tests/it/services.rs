@@ -423,6 +423,8 @@ fn backup_is_listed_as_healthy_only_when_needed() {
     };
     until("all are listed", || statuses(&agent).len() == 3);
     assert_eq!(healthy(), ["db null", "active 0"]);
+    assert!(agent.ok(&["services", "web"]).contains("passing  2"));
+    assert!(!agent.ok(&["services", "db"]).contains("PRIORITY"));
     agent.until_synced();
     let targets = agent.get("/v1/sd/prometheus?service=web");
     assert_eq!(targets[1]["labels"]["__meta_swim_member_metadata_zone"], "eu-1");

@@ -25,6 +25,8 @@ pub(crate) struct InstanceText {
     pub(crate) address: String,
     pub(crate) status: String,
     pub(crate) tags: String,
+    /// `None` for the default.
+    pub(crate) priority: Option<u16>,
     /// Why it is not passing, or is avoided. It may be empty.
     pub(crate) reason: String,
 }
@@ -40,6 +42,7 @@ impl InstanceText {
             address: printable(&instance.location.to_string()).into_owned(),
             status: instance.status.to_string(),
             tags: cut(&printable(&instance.tags.join(",")), MAX_TAGS_LENGTH),
+            priority: instance.shown_priority(),
             reason: one_line(&reason(body)),
         }
     }
@@ -89,7 +92,9 @@ impl InstanceText {
     pub(crate) fn line(&self) -> String {
         let Self { status, address, tags, reason, .. } = self;
         let tags = if tags.is_empty() { String::new() } else { format!("  tags {tags}") };
-        format!("{status:<11}  {}  {address}{tags}  {reason}", self.name()).trim_end().to_owned()
+        let priority = self.priority.map(|it| format!("  priority {it}")).unwrap_or_default();
+        let line = format!("{status:<11}  {}  {address}{priority}{tags}  {reason}", self.name());
+        line.trim_end().to_owned()
     }
 }
 

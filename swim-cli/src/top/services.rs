@@ -82,7 +82,7 @@ fn matches(instance: &InstanceText, words: &[String]) -> bool {
     if words.is_empty() {
         return true;
     }
-    let InstanceText { service, id, member, address, status, tags, reason } = instance;
+    let InstanceText { service, id, member, address, status, tags, reason, .. } = instance;
     let text = format!("{service} {id} {member} {address} {status} {tags} {reason}").to_lowercase();
     words.iter().all(|word| text.contains(word.as_str()))
 }
