@@ -490,5 +490,6 @@ fn stop_kills_all_hanging_checks() {
     agent.process.wait();
     // A zombie has no command line.
     let is_gone = |id| fs::read(format!("/proc/{id}/cmdline")).unwrap_or_default().is_empty();
-    until("their clients have ended", || clients().lines().all(is_gone));
+    let clients = clients();
+    until("their clients have ended", || clients.lines().all(is_gone));
 }
