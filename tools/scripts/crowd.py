@@ -90,6 +90,7 @@ class Crowd:
                     self.fail(step, times)
         except Failure as error:
             self.row("ended early", str(error))
+        self.row("CPU time of the running agents", f"{sum(self.cpu_seconds().values()):.1f} s")
 
     def row(self, what: str, reached: str) -> None:
         self.column[what] = reached
