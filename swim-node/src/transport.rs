@@ -12,6 +12,8 @@ use crate::links::types::LinkId;
 
 /// A transport's information about peers. The defaults are right for UDP and TCP. The methods are
 /// those of `swim_transport::Transport`, which has their full contracts.
+// The node asks, instead of getting the sender's identity with each packet. It must also know which
+// peers are at the addresses that an update only mentions.
 pub trait TransportInfo: Send + Sync + 'static {
     /// Returns the size limit of a datagram, in bytes.
     fn max_datagram(&self) -> usize {

@@ -3,6 +3,7 @@
 //! Each link has its own queue, so a slow or frozen member delays nobody else. The receiver
 //! acknowledges each packet. The sender so limits the bytes in flight, notices a link without
 //! progress, and sends frames again after a broken connection.
+//! The acknowledgements of TCP would not do, because the kernel of a frozen host accepts megabytes.
 //!
 //! The end of a link is no evidence about its member. `node/links.rs` encodes, encrypts and checks
 //! the packets.
