@@ -11,6 +11,9 @@ use crate::output::failure::Failure;
 use crate::output::length::Length;
 use crate::output::{self, printable, wrap};
 
+/// The agent keeps only some hundred events, so a higher count of lost instances may be too low.
+const MAX_COUNTED: usize = 200;
+
 /// The escaped parts of a line.
 #[derive(Debug)]
 pub(crate) struct EventLine {
@@ -79,6 +82,10 @@ impl EventLine {
             (Some((member, count)), Some((other, _))) if member == other => {
                 *count += 1;
                 let member = printable(member);
+                let count = match *count {
+                    count @ ..=MAX_COUNTED => count.to_string(),
+                    _ => format!("over {MAX_COUNTED}"),
+                };
                 self.details =
                     format!("{count} instances on {member}  critical ({MEMBER_IS_DEAD})");
                 true

@@ -27,7 +27,10 @@ pub(crate) fn row(member: &MemberBody, length: Length) -> [String; 8] {
 }
 
 /// Lists the details of one member but for its name and metadata: label and value.
-pub(crate) fn details(member: &MemberBody) -> [(&'static str, String); 6] {
+pub(crate) fn details(
+    member: &MemberBody,
+    state_age_ms: Option<u64>,
+) -> [(&'static str, String); 6] {
     let contact = &member.contact;
     let ago = |ms| format!("{} ago", age_of_ms(ms));
     let unknown = || "unknown".to_owned();
@@ -40,9 +43,10 @@ pub(crate) fn details(member: &MemberBody) -> [(&'static str, String); 6] {
         seen = format!("{seen}, {unreachable}");
     }
     let (state, incarnation) = (state(member), printable(&member.incarnation));
+    let since = ago(state_age_ms.unwrap_or(member.age_ms));
     [
         ("address", printable(&member.address).into_owned()),
-        ("state", format!("{state}, incarnation {incarnation}, since {}", ago(member.age_ms))),
+        ("state", format!("{state}, incarnation {incarnation}, since {since}")),
         ("last seen", seen),
         ("round trip", round_trip(member).unwrap_or_else(unknown)),
         ("datagrams", contact.paths.datagram.as_ref().map_or_else(unknown, path)),

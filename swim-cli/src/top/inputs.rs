@@ -11,8 +11,9 @@ use ratatui::crossterm::event::{self, Event, KeyEvent};
 use ratatui::crossterm::terminal::disable_raw_mode;
 use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::members::MembersBody;
+use swim_cluster::EventStream;
 
-use crate::client::Client;
+use crate::client::{Client, Lines};
 use crate::commands::event_line::EventLine;
 use crate::commands::{info, monitor};
 use crate::output::failure::{Failure, cannot};
@@ -27,7 +28,7 @@ const PAUSE_FACTOR: u32 = 4;
 /// A longer pause would let the data become old.
 const MAX_PAUSE: Duration = Duration::from_secs(3);
 /// Number of past events to show.
-const BACKLOG: u16 = 100;
+const BACKLOG: u16 = EventStream::KEPT as u16;
 /// Time limit for restoring the terminal after a signal.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of waiting inputs. When the queue is full, the agent's stream is delayed and
@@ -46,6 +47,10 @@ pub(crate) enum Input {
     /// The details of the member with this name, or the error.
     Details(String, MemberDetails),
     Event(Box<EventLine>),
+    /// The stream of events has opened or ended.
+    Stream {
+        is_open: bool,
+    },
     Key(KeyEvent),
     /// The size of the terminal has changed.
     Resized,
@@ -82,6 +87,15 @@ pub(crate) fn start(client: Client) -> Result<Inputs, Failure> {
     let inputs = sender.clone();
     spawn("events", move || {
         let mut last_id = None;
+        // A poll has a backlog for each kind of event, so those of services displace no death.
+        let poll = [
+            ("backlog", BACKLOG.to_string()),
+            ("services", true.to_string()),
+            ("once", true.to_string()),
+        ];
+        if let Ok(lines) = client.get_lines("/v1/events", &poll, None) {
+            let _ = forward_lines(lines, &mut last_id, &inputs);
+        }
         while forward_events(&client, &mut last_id, &inputs).is_ok() {
             thread::sleep(POLL_INTERVAL);
         }
@@ -179,6 +193,16 @@ fn forward_events(
     let Ok(lines) = monitor::open_stream(client, BACKLOG, true, last_id.as_deref()) else {
         return Ok(());
     };
+    inputs.send(Input::Stream { is_open: true })?;
+    forward_lines(lines, last_id, inputs)?;
+    inputs.send(Input::Stream { is_open: false })
+}
+
+fn forward_lines(
+    lines: impl Lines,
+    last_id: &mut Option<String>,
+    inputs: &SyncSender<Input>,
+) -> Result<(), SendError<Input>> {
     let mut data = None;
     let mut id = None;
     for line in lines.map_while(Result::ok) {

@@ -64,13 +64,15 @@ fn run_screen(
 ) -> Result<(), Failure> {
     let theme = draw::Theme::from_environment();
     let mut open_member = None;
-    let mut freshness = Freshness { members: Some(Instant::now()), instances: None };
+    let start = Some(Instant::now());
+    let mut freshness = Freshness { members: start, events: start, ..Freshness::default() };
     loop {
         if let Some(since) = freshness.old_since(Instant::now()) {
             state.on_old_data(since);
         }
         if state.open_member() != open_member.as_deref() {
             open_member = state.open_member().map(str::to_owned);
+            freshness.details = open_member.is_some().then(Instant::now);
             // This fails only if the thread has ended, which is harmless.
             let _ = inputs.open_member.send(open_member.clone());
         }
@@ -104,7 +106,15 @@ fn handle_input(
             state.on_instances(&instances);
         }
         Input::Error(why) => state.on_error(why, now),
-        Input::Details(name, details) => state.on_details(name, details),
+        Input::Details(name, details) => {
+            // An error is shown itself, unless earlier details stay in its place.
+            let keeps_old = details.is_err() && matches!(state.details(&name), Some(Ok(_)));
+            if !keeps_old && state.open_member() == Some(&name) {
+                freshness.details = Some(now);
+            }
+            state.on_details(name, details);
+        }
+        Input::Stream { is_open } => freshness.events = (!is_open).then_some(now),
         Input::Event(line) => state.on_event(*line),
         Input::Resized => {}
         Input::Key(key) => {

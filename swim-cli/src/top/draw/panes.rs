@@ -83,7 +83,13 @@ pub(super) fn details_pane(
     };
     let mut lines = vec![Line::styled(printable(name).into_owned(), bold())];
     match state.member(name) {
-        Some(member) => lines.extend(member_lines(member, theme, width)),
+        Some(member) => {
+            // The two answers are from different moments.
+            let details = state.details(name).and_then(|it| it.as_deref().ok());
+            let same =
+                details.filter(|it| it.member.as_ref().is_some_and(|it| it.state == member.state));
+            lines.extend(member_lines(member, same.and_then(|it| it.state_age_ms), theme, width));
+        }
         None => lines.extend(field_lines("state", "forgotten", theme.style("forgotten"), width)),
     }
     if let Some(Ok(details)) = state.details(name) {
@@ -123,10 +129,15 @@ fn field_lines(label: &str, value: &str, style: Style, width: usize) -> Vec<Line
     text.lines().map(line).collect()
 }
 
-fn member_lines(member: &MemberBody, theme: &Theme, width: usize) -> Vec<Line<'static>> {
+fn member_lines(
+    member: &MemberBody,
+    state_age_ms: Option<u64>,
+    theme: &Theme,
+    width: usize,
+) -> Vec<Line<'static>> {
     let plain = Style::new();
     let mut lines = Vec::new();
-    for (label, value) in member::details(member) {
+    for (label, value) in member::details(member, state_age_ms) {
         let style = if label == "state" { theme.style(&member.state) } else { plain };
         lines.extend(field_lines(label, &value, style, width));
     }
