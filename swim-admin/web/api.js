@@ -22,7 +22,7 @@ async function request(path, headers = {}) {
   const [signal, startedAt] = [AbortSignal.timeout(REQUEST_TIMEOUT), Date.now()];
   const response = await fetch(url, { headers, signal, cache: 'no-store', redirect: 'error' });
   if (response.status === 401) throw new TokenError(sent);
-  if (!response.ok) {
+  if (!response.ok && response.status !== 304) {
     const body = await response.json().catch(() => ({}));
     throw new ErrorResponse(response.status, body.error ?? `status ${response.status}`);
   }
@@ -34,6 +34,12 @@ async function request(path, headers = {}) {
 export async function getJson(path) {
   const response = await request(path);
   return response.json();
+}
+
+/** Returns the `body` at a path with its `tag`. It is `known` itself if nothing has changed since. */
+export async function getChanged(path, known) {
+  const response = await request(path, { 'if-none-match': known?.tag ?? '""' });
+  return response.status === 304 ? known : { tag: response.headers.get('etag'), body: await response.json() };
 }
 
 /**

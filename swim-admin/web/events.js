@@ -10,6 +10,8 @@ const MAX_LISTED = 200;
 export const MAX_STORED = 512;
 /** More equal changes of a member's instances than this share an entry. */
 const MAX_UNFOLDED = 3;
+/** Only `MAX_STORED` events are kept, so a higher count in such an entry may be too low. */
+const MAX_COUNTED = 200;
 /** Maximum milliseconds between two changes in such an entry. */
 const FOLD_GAP = 5_000;
 /** Milliseconds between two announcements. */
@@ -89,7 +91,8 @@ function describeFolded(events) {
   const names = `${services.slice(0, MAX_UNFOLDED).join(', ')}${services.length > MAX_UNFOLDED ? ', …' : ''}`;
   const why = reason && events.every((event) => event.reason === reason) ? `: ${reason}` : '';
   const verb = statusText(status).replace(/^is/, 'are').replace(/^has/, 'have');
-  return [`${format.count(events.length, 'instance')} on `, nameElement(member), ` ${printable(verb)}`,
+  const count = events.length > MAX_COUNTED ? `Over ${MAX_COUNTED} instances` : format.count(events.length, 'instance');
+  return [`${count} on `, nameElement(member), ` ${printable(verb)}`,
     el('span', { class: 'reason' }, el('bdi', {}, printable(names)), el('bdi', {}, printable(why)))];
 }
 

@@ -1,6 +1,6 @@
 // The panel of services with their instances, the failing ones first.
 
-import { getJson } from './api.js';
+import { getChanged } from './api.js';
 import { byId, el, patch, printable, setText } from './dom.js';
 import * as format from './format.js';
 import { addressOf, isHealthy, labelsOf, rowOfService, worstFirst } from './instances.js';
@@ -18,6 +18,8 @@ export class Services {
   constructor({ openDetail }) {
     /** All services, the worst first. */
     this.all = [];
+    /** The last answer of the agent. */
+    this.answer = null;
     this.pager = new Pager(byId('service-pager'), SERVICES_PER_PAGE, () => this.show());
     /** The number of instances to show, for the services whose button was clicked. */
     this.limits = new Map();
@@ -46,8 +48,9 @@ export class Services {
 
   /** Requests the services, and shows them. `summary` is from `/v1/info`. */
   async load(summary) {
+    this.answer = await getChanged('/v1/services', this.answer);
     const { instances, other_instances: others = [], on_dead_members: dead = [], stale, stale_members: staleMembers } =
-      await getJson('/v1/services');
+      this.answer.body;
     // An isolated agent has the instance of a dead member also with its status from before.
     const deadMembers = new Set(dead.map(({ member }) => member));
     const live = [...instances, ...others].filter(({ member }) => !deadMembers.has(member));

@@ -62,7 +62,9 @@ export class Source {
     if (this.isLoading || !this.isShown()) return false;
     if (this.ended === undefined) return true;
     const pause = Math.max(this.isHurried ? 0 : this.interval, this.duration * PAUSE_FACTOR);
-    return elapsed(this.ended) >= Math.min(pause, MAX_PAUSE);
+    // On a slow link, the next answer must still arrive before this one is old.
+    const room = MAX_AGE - 2 * (this.duration + 2 * CHECK_INTERVAL);
+    return elapsed(this.ended) >= Math.min(pause, MAX_PAUSE, room > 0 ? room : MAX_PAUSE);
   }
 
   async run() {

@@ -493,3 +493,22 @@ fn stop_kills_all_hanging_checks() {
     let clients = clients();
     until("their clients have ended", || clients.lines().all(is_gone));
 }
+
+#[test]
+fn unchanged_list_is_not_sent_again() {
+    let agent = Agent::start("a", &[]);
+    agent.ok(&["service", "add", "web", "--port=80", "--check-ttl=1h"]);
+    let ask = |tag: &str| {
+        let mut stream = TcpStream::connect(&agent.http).unwrap();
+        write!(stream, "GET /v1/services HTTP/1.0\r\nif-none-match: {tag}\r\n\r\n").unwrap();
+        let answer = receive(stream);
+        let tag = answer.lines().find_map(|it| it.strip_prefix("etag: ")).unwrap().to_owned();
+        (answer.starts_with("HTTP/1.0 304"), tag, answer)
+    };
+    for output in ["first", "second"] {
+        until("the list has settled", || ask(&ask("\"\"").1).0);
+        let (_, tag, _) = ask("\"\"");
+        agent.ok(&["service", "pass", "web", "--output", output]);
+        assert!(ask(&tag).2.contains(output));
+    }
+}
