@@ -139,7 +139,7 @@ impl Dead {
 
     /// Returns true if no dead member has an instance, now or in the file.
     pub(super) fn is_empty(&self) -> bool {
-        self.list.len() == 0
+        self.list.is_empty()
             && self.restored.is_empty()
             && self.file.as_ref().is_none_or(BackgroundFile::is_restored)
     }
