@@ -186,8 +186,7 @@ fn consul_api_has_the_access_rules_of_ours() {
 fn manuals_configuration_serves_the_name_of_consul() {
     let Some(page) = manual("tasks/moving-from-consul.md") else { return };
     let example = page.split("```toml\n").nth(1).unwrap().split("```").next().unwrap();
-    let is_for_a_host =
-        |line: &&str| ["join", "keyring_file", "data_dir"].iter().any(|it| line.starts_with(it));
+    let is_for_a_host = |line: &&str| ["join", "data_dir"].iter().any(|it| line.starts_with(it));
     let lines = Vec::from_iter(example.lines().filter(|line| !is_for_a_host(line)));
     let config = file("from-consul.toml", &lines.join("\n"));
     let [dns, consul] = [free_port(), free_port()].map(|port| format!("127.0.0.1:{port}"));
