@@ -453,7 +453,7 @@ fn half_closed_client_gets_the_existing_keys() {
     let agent = Agent::start("a", &[]);
     agent.ok(&["kv", "set", "colour", "green"]);
     for (path, expected) in [("/v1/kv/watch", "green"), ("/v1/members", "alive")] {
-        let mut stream = TcpStream::connect(&agent.http).unwrap();
+        let mut stream = TcpStream::connect(agent.http).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
         stream.shutdown(std::net::Shutdown::Write).unwrap();
@@ -498,7 +498,7 @@ fn unchanged_list_is_not_sent_again() {
     let agent = Agent::start("a", &[]);
     agent.ok(&["service", "add", "web", "--port=80", "--check-ttl=1h"]);
     let ask = |tag: &str| {
-        let mut stream = TcpStream::connect(&agent.http).unwrap();
+        let mut stream = TcpStream::connect(agent.http).unwrap();
         write!(stream, "GET /v1/services HTTP/1.0\r\nif-none-match: {tag}\r\n\r\n").unwrap();
         let answer = receive(stream);
         let tag = answer.lines().find_map(|it| it.strip_prefix("etag: ")).unwrap().to_owned();
