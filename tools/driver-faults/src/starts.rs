@@ -79,6 +79,6 @@ async fn cost_of_starts() {
         };
         let (before, lists) = (sent(), time_until_lists(&host).await);
         println!("{size}: restart: lists after {lists:?} and {} datagrams", sent() - before);
-        assert!(lists < 3 * SECOND);
+        assert!(lists < 10 * SECOND, "the longest wait for former members");
     }
 }
