@@ -40,6 +40,9 @@
 //! If a proxy removes a path prefix, open the page with a slash at the end, such as `/swim/`. If a
 //! layer removes that slash, open it without one.
 //!
+//! The field `servers` of the OpenAPI description has the path prefix. If a proxy removes a prefix,
+//! set the base URL in your client.
+//!
 //! # Access
 //!
 //! The API can change the cluster. Set a [token](AdminApi::new), or wrap the router in a layer that

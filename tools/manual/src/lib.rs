@@ -24,6 +24,3 @@ mod moving_from_memberlist_and_serf {}
 
 #[doc = include_str!("../../../docs/tasks/requests.md")]
 mod requests {}
-
-#[doc = include_str!("../../../docs/tasks/transports.md")]
-mod transports {}
