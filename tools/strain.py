@@ -1,10 +1,13 @@
 #!/usr/bin/env python3
-"""Runs real agents under random faults: see docs/internals/testing.md and lab/strain.
+"""Runs real agents under random faults: see lab/strain.
 
     cargo build --release
     tools/strain.py --seed 7                            # one seed, in about 100 s
     tools/strain.py --minutes 60 --jobs 3 --keep runs   # random seeds; keeps logs and histories
     tools/strain.py --check runs/*/history.jsonl        # checks again, without agents
+
+In an outage, several things are scarce or slow at once, and healthy parts must not fail with them.
+A run has six to ten agents in network namespaces, and `--agents 30` gives a larger cluster.
 
 HAProxy, DNS clients and blocking queries follow the agents' services, while an operator's commands
 change them. A seed picks the transport, the number of services and keys, and a minute of faults

@@ -4,6 +4,8 @@
     cargo build --release
     tools/scripts/netns.py [--only CASE...] [--quic] [--logs DIR] [--binary target/debug/swim]
 
+Run it after a change to transports, joining or the data directory.
+
 The hosts use bridges, veth and nftables, all within one outer namespace of this script. One cluster
 runs through all cases. After each case, all eight views must be equal, and no live member may be
 dead.

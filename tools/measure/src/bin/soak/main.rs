@@ -6,6 +6,9 @@
 //! cargo run --release -p swim-measure --bin soak -- --quick
 //! ```
 //!
+//! Run it after a change to a table or queue. It needs 1 GB of memory, 8,000 file descriptors and a
+//! core.
+//!
 //! The test runs one cluster of real agents with UDP and TCP in one process. Each agent has its own
 //! loopback address (127.45.x.y, so Linux only). A third of them have a data directory, and packets
 //! are encrypted. All the time agents crash, leave and return with the same or another name. They
