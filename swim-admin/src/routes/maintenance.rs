@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::body::RequestBody;
 use crate::openapi::Operation;
-use crate::routes::services::{BAD_REASON, catalog, not_stored, reason_to_start};
+use crate::routes::services::catalog;
+use crate::routes::services::changes::{BAD_REASON, not_stored, reason_to_start};
 use crate::{ApiError, Shared};
 
 /// Body of `POST /v1/maintenance`.
