@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use socket2::SockRef;
 use swim_transport::internal::wildcard::Wildcard;
+use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
 /// Room for several large answers. macOS refuses a datagram above this size, by default 9 KiB.
@@ -59,7 +60,7 @@ impl Socket {
             let (len, from) = self.socket.recv_from(buffer).await?;
             return Ok((len, from, self.bound));
         };
-        wildcard.receive(&self.socket, buffer).await
+        self.socket.async_io(Interest::READABLE, || wildcard.try_receive(buffer)).await
     }
 
     /// Sends a datagram or fails at once. A wait for one slow path would delay all clients.

@@ -3,11 +3,9 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use quinn_udp::{Transmit, UdpSocketState};
+use quinn_udp::{Transmit, UdpSockRef, UdpSocketState};
 use socket_pktinfo::PktInfoUdpSocket;
 use socket2::{Domain, Socket, Type};
-use tokio::io::Interest;
-use tokio::net::UdpSocket;
 
 /// The means of such a socket. Without them, the system chooses the source of an answer by its
 /// routes, and a peer discards an answer from another address than it has asked.
@@ -34,9 +32,9 @@ impl Wildcard {
     }
 
     /// Sends a datagram from a local address, or fails at once.
-    pub fn send(
+    pub fn send<'a>(
         &self,
-        socket: &UdpSocket,
+        socket: impl Into<UdpSockRef<'a>>,
         from: IpAddr,
         destination: SocketAddr,
         contents: &[u8],
@@ -46,13 +44,9 @@ impl Wildcard {
         self.sender.try_send(socket.into(), &transmit)
     }
 
-    /// Returns the length, the source and the destination of the next datagram.
-    pub async fn receive(
-        &self,
-        socket: &UdpSocket,
-        buf: &mut [u8],
-    ) -> io::Result<(usize, SocketAddr, IpAddr)> {
-        let (len, info) = socket.async_io(Interest::READABLE, || self.receiver.recv(buf)).await?;
+    /// Returns the length, the source and the destination of a datagram, or fails at once.
+    pub fn try_receive(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr, IpAddr)> {
+        let (len, info) = self.receiver.recv(buf)?;
         Ok((len, info.addr_src, info.addr_dst))
     }
 }

@@ -1,6 +1,7 @@
 //! The transport for production: UDP and TCP on one port.
 
 mod dual_stack;
+mod polled_socket;
 pub(crate) mod socket_errors;
 pub(crate) mod stats;
 mod tcp;

@@ -1,17 +1,14 @@
 //! The UDP half of a [`NetTransport`](crate::NetTransport).
 
 use std::io;
-use std::mem::MaybeUninit;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use socket2::{Domain, SockAddr, SockRef, Socket, Type};
-use tokio::io::ReadBuf;
-use tokio::net::UdpSocket;
-use tokio::task::coop::cooperative;
+use socket2::{Domain, SockAddr, Socket, Type};
 
 use super::dual_stack::{canonical, enable_dual_stack};
+use super::polled_socket::PolledSocket;
 use super::socket_errors::{self, Loss};
 use super::stats::Counters;
 #[cfg(all(feature = "pktinfo", target_os = "linux"))]
@@ -20,9 +17,6 @@ use crate::internal::wildcard::Wildcard;
 /// Maximum payload for both IP versions: 65,535 less 20 bytes of IPv4 header and 8 bytes of UDP
 /// header. IPv6 allows 20 bytes more, but then the limit would depend on the destination.
 pub(crate) const MAX_DATAGRAM: usize = 65_507;
-
-/// Buffer size for any payload, also the 65,527 bytes of IPv6, so that no datagram is truncated.
-const RECEIVE_ROOM: usize = 65_535;
 
 /// Requested size of the kernel's receive buffer in bytes. This is enough for about one second of
 /// gossip while the process is not scheduled. The kernel may grant less (`net.core.rmem_max` on
@@ -44,7 +38,7 @@ const RECEIVE_PAUSE: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
 pub(crate) struct Udp {
-    socket: UdpSocket,
+    socket: PolledSocket,
     reach: Reach,
     #[cfg(all(feature = "pktinfo", target_os = "linux"))]
     wildcard: Option<Wildcard>,
@@ -103,7 +97,7 @@ impl Udp {
         }
         socket.bind(&addr.into())?;
         Ok(Self {
-            socket: UdpSocket::from_std(socket.into())?,
+            socket: PolledSocket::new(socket)?,
             reach,
             #[cfg(all(feature = "pktinfo", target_os = "linux"))]
             wildcard: None,
@@ -111,7 +105,7 @@ impl Udp {
     }
 
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.socket.local_addr()
+        self.socket.get().local_addr()?.as_socket().ok_or(io::ErrorKind::InvalidData.into())
     }
 
     /// Sends without waiting. Returns an error only if the socket is broken.
@@ -129,14 +123,12 @@ impl Udp {
         // The host may have lost that address. The system then chooses the source.
         #[cfg(all(feature = "pktinfo", target_os = "linux"))]
         if let (Some(wildcard), Some(from)) = (&self.wildcard, from)
-            && wildcard.send(&self.socket, from, written, datagram).is_ok()
+            && wildcard.send(&*self.socket.get(), from, written, datagram).is_ok()
         {
             counters.sent(datagram.len());
             return Ok(());
         }
-        // Tokio's `try_send_to` does not send until the reactor has seen the socket writable, so
-        // the first datagrams of every node would be lost.
-        match SockRef::from(&self.socket).send_to(datagram, &SockAddr::from(written)) {
+        match self.socket.get().send_to(datagram, &SockAddr::from(written)) {
             Ok(_) => counters.sent(datagram.len()),
             Err(error) => {
                 let Some(loss) = socket_errors::classify(&error) else { return Err(error) };
@@ -157,28 +149,12 @@ impl Udp {
     ) -> io::Result<(SocketAddr, Option<IpAddr>)> {
         #[cfg(all(feature = "pktinfo", target_os = "linux"))]
         if with_destination && let Some(wildcard) = &self.wildcard {
-            buf.resize(RECEIVE_ROOM, 0);
-            let (len, from, to) = wildcard.receive(&self.socket, buf).await?;
+            buf.resize(super::polled_socket::RECEIVE_ROOM, 0);
+            let (len, from, to) = self.socket.receive_with(|| wildcard.try_receive(buf)).await?;
             buf.truncate(len);
             return Ok((from, Some(to.to_canonical())));
         }
-        loop {
-            cooperative(self.socket.readable()).await?;
-            match self.try_receive(buf) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                received => return Ok((received?, None)),
-            }
-        }
-    }
-
-    /// Copies a datagram from the stack, so that no node keeps room for the largest one.
-    #[inline(never)]
-    fn try_receive(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        let mut room = [const { MaybeUninit::uninit() }; RECEIVE_ROOM];
-        let mut datagram = ReadBuf::uninit(&mut room);
-        let (_, from) = self.socket.try_recv_buf_from(&mut datagram)?;
-        buf.extend_from_slice(datagram.filled());
-        Ok(from)
+        Ok((self.socket.receive_with(|| self.socket.try_receive(buf)).await?, None))
     }
 
     pub(crate) async fn receive(
