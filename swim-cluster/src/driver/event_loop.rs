@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use swim_transport::Transport;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 
 use super::sources::{Channels, Sources, Wake};
+use super::timer::Timer;
 use super::{Driver, MAX_INPUTS};
 use crate::panics::catch_future;
 
@@ -39,18 +40,13 @@ impl Driver {
     async fn handle_inputs<T: Transport>(&mut self, sources: &mut Sources<T>) {
         self.pass_on_outputs();
         let mut datagram = BytesMut::new();
-        let mut sleep = std::pin::pin!(sleep(IDLE_SLEEP));
+        let mut timer = Timer::new(self.context.has_real_time);
         while !self.is_over() && self.next_run.is_none() {
             let timeout = self
                 .core
                 .next_timeout()
                 .map_or_else(|| Instant::now() + IDLE_SLEEP, Instant::from_std);
-            if sleep.deadline() != timeout {
-                // After a `reset` to a later time, the runtime would still wake up at the former
-                // one, such as the timeout of each answered ping.
-                sleep.set(sleep_until(timeout));
-            }
-            let wake = sources.next(&mut datagram, sleep.as_mut()).await;
+            let wake = sources.next(&mut datagram, &mut timer, timeout).await;
             let is_datagram = matches!(wake, Wake::Datagram(_));
             if matches!(wake, Wake::Timeout) {
                 self.catch_up(timeout, sources, &mut datagram).await;

@@ -12,11 +12,12 @@ use bytes::BytesMut;
 use swim_transport::Transport;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, Sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 use crate::driver::command::Command;
 use crate::driver::dyn_transport::Erased;
 use crate::driver::input::Input;
+use crate::driver::timer::Timer;
 
 /// First and longest pause after an error of the transport itself.
 const ERROR_PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_secs(1)];
@@ -96,7 +97,8 @@ impl Channels {
         &mut self,
         cx: &mut Context<'_>,
         mut datagram: Pin<&mut dyn Future<Output = io::Result<SocketAddr>>>,
-        mut sleep: Pin<&mut Sleep>,
+        timer: &mut Timer,
+        deadline: Instant,
     ) -> Poll<Wake> {
         for _ in 0..4 {
             self.turn = (self.turn + 1) % 4;
@@ -107,7 +109,7 @@ impl Channels {
                     self.inputs.poll_recv(cx).map(|it| it.map_or(Wake::Command(None), Wake::Input))
                 }
                 2 => self.commands.poll_recv(cx).map(Wake::Command),
-                _ => sleep.as_mut().poll(cx).map(|()| Wake::Timeout),
+                _ => timer.poll(cx, deadline).map(|()| Wake::Timeout),
             };
             if wake.is_ready() {
                 return wake;
@@ -124,12 +126,13 @@ pub(crate) struct Sources<T> {
 }
 
 impl<T: Transport> Sources<T> {
-    pub(crate) async fn next(
+    pub(super) async fn next(
         &mut self,
         datagram: &mut BytesMut,
-        mut sleep: Pin<&mut Sleep>,
+        timer: &mut Timer,
+        deadline: Instant,
     ) -> Wake {
         let mut received = pin!(self.receiver.next(datagram));
-        poll_fn(|cx| self.channels.poll(cx, received.as_mut(), sleep.as_mut())).await
+        poll_fn(|cx| self.channels.poll(cx, received.as_mut(), timer, deadline)).await
     }
 }
