@@ -120,7 +120,8 @@ pub(crate) fn start(level: LogLevel, format: LogFormat) -> io::Result<Log> {
         LogFormat::Text => layer.fmt_fields(debug_fn(write_field).delimited(" ")).boxed(),
         LogFormat::Json => layer.event_format(JsonLines).fmt_fields(JsonFields::new()).boxed(),
     };
-    tracing_subscriber::registry().with(layer.with_filter(filter)).init();
+    // A filter of the layer alone would look up the span each time that a task is polled.
+    tracing_subscriber::registry().with(filter).with(layer).init();
     Ok(log)
 }
 
