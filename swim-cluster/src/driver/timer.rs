@@ -58,8 +58,10 @@ mod kernel {
     use tokio::io::Interest;
     use tokio::io::unix::AsyncFd;
 
-    /// The resolution of Tokio's timer. Deadlines that are closer together share one wake-up.
-    const MIN_DELAY: Duration = Duration::from_millis(1);
+    /// Tokio's timer is as late on average. Deadlines that are closer together share one wake-up.
+    const SLACK: Duration = Duration::from_millis(1);
+    /// A deadline that has passed goes through the reactor too, which then finds the datagrams.
+    const MIN_DELAY: Duration = Duration::from_nanos(1);
 
     pub(in crate::driver) struct KernelTimer {
         fd: AsyncFd<OwnedFd>,
@@ -91,7 +93,7 @@ mod kernel {
         pub(super) fn poll(&mut self, cx: &mut Context<'_>, deadline: Instant) -> Poll<()> {
             loop {
                 if self.armed != Some(deadline) {
-                    let delay = deadline.saturating_duration_since(Instant::now());
+                    let delay = (deadline + SLACK).saturating_duration_since(Instant::now());
                     self.arm(delay.max(MIN_DELAY)).expect("the same call has worked in `new`");
                     self.armed = Some(deadline);
                 }
@@ -116,7 +118,7 @@ mod tests {
     use std::task::Waker;
     use std::time::Duration;
 
-    use tokio::time::{sleep, timeout};
+    use tokio::time::sleep;
 
     use super::*;
 
@@ -124,13 +126,22 @@ mod tests {
     const LONG: Duration = Duration::from_secs(3600);
 
     async fn wait(timer: &mut Timer, deadline: Instant) {
-        let waiting = poll_fn(|cx| timer.poll(cx, deadline));
-        timeout(Duration::from_secs(60), waiting).await.expect("the timer fires");
-        assert!(Instant::now() >= deadline);
+        tokio::select! {
+            // The limit comes first, or its wake-up would hide a lost one.
+            biased;
+            () = sleep(Duration::from_secs(60)) => panic!("the timer has not fired"),
+            () = poll_fn(|cx| timer.poll(cx, deadline)) => assert!(Instant::now() >= deadline),
+        }
     }
 
     fn set(timer: &mut Timer, deadline: Instant) -> Poll<()> {
         timer.poll(&mut Context::from_waker(Waker::noop()), deadline)
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn only_real_time_gets_the_kernel_timer() {
+        assert!(matches!([true, false].map(Timer::new), [Timer::Kernel(_), Timer::Runtime(_)]));
     }
 
     #[tokio::test]

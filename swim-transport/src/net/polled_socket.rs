@@ -80,3 +80,24 @@ impl PolledSocket {
         Ok(from)
     }
 }
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::net::UdpSocket;
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn reactor_reports_no_room_to_send() {
+        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+        socket.set_nonblocking(true).unwrap();
+        let own = socket.local_addr().unwrap();
+        let (socket, mut buf) = (PolledSocket::new(socket.into()).unwrap(), BytesMut::new());
+        socket.get().send_to(b"ping", &own.into()).unwrap();
+        let from = socket.receive_with(|| socket.try_receive(&mut buf)).await.unwrap();
+        assert_eq!((from, &buf[..]), (own, &b"ping"[..]));
+        // The reactor would have reported the room together with the datagram.
+        assert!(socket.0.poll_write_ready(&mut Context::from_waker(Waker::noop())).is_pending());
+    }
+}
