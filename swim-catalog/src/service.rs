@@ -353,7 +353,7 @@ impl Service {
             let name: String = self.name.chars().take(80).collect();
             format!(
                 "the name {name:?} is invalid: use 1 to {MAX_NAME} letters, digits and -_.:/@, \
-                 and begin with a letter or digit"
+                 and begin with a letter, a digit or _"
             )
         } else if !is_text(self.id(), MAX_ID) {
             format!("an ID has 1 to {MAX_ID} bytes, and no control characters")

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `[TAG.]NAME.service.swim` | A, AAAA and SRV of the healthy instances |
 //! | `_NAME._tcp[.service].swim` | the same, but never a CNAME record |
-//! | `MEMBER.node.swim` | A or AAAA of a member, also of a dead one until another takes its address |
+//! | `MEMBER.node.swim` | A or AAAA of a member, also of a dead one until it is removed or another takes its address |
 //! | `HEX.addr.swim` | the address with these digits, as the target of an SRV record |
 //! | `ns.swim` | the address at which the server was asked |
 //!
