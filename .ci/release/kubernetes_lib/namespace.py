@@ -120,8 +120,11 @@ class Namespace:
             for pod in pods:
                 metrics = pod.metrics(port)
                 alive, dead = (metrics[f'swim_members{{state="{it}"}}'] for it in ("alive", "dead"))
-                if (alive, dead) != (size, 0) or metrics.get("swim_members_missing"):
-                    raise Failure(f"{pod.name} lists {alive:g} alive and {dead:g} dead members")
+                missing = metrics.get("swim_members_missing", 0)
+                if (alive, dead, missing) != (size, 0, 0):
+                    raise Failure(
+                        f"{pod.name}: {alive:g} alive, {dead:g} dead, {missing:g} missing"
+                    )
             return pods
 
         return until(f"{size} pods form a cluster", formed)
