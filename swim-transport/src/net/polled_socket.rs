@@ -6,6 +6,7 @@
 use std::io;
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 
 use bytes::BytesMut;
 use socket2::{SockRef, Socket};
@@ -21,6 +22,10 @@ type Registered = tokio::net::UdpSocket;
 
 #[derive(Debug)]
 pub(super) struct PolledSocket(Registered);
+
+// As for Tokio's `UdpSocket`, which has the same registration. `NetTransport` inherits these.
+impl UnwindSafe for PolledSocket {}
+impl RefUnwindSafe for PolledSocket {}
 
 impl PolledSocket {
     /// Returns the socket for calls that do not wait.
