@@ -1,9 +1,9 @@
 //! The one timer of the driver.
 //!
 //! Tokio's timer wakes the thread twice for most deadlines: first at the start of their 64 ms slot
-//! in its wheel. A deadline that moves forward also costs a further round of the reactor. A timer
-//! of the kernel does neither, but it ignores paused time. So a node uses one only in the
-//! program `swim`, or on its own thread.
+//! in its wheel. Setting an earlier deadline also costs a further round of the reactor. A timer of
+//! the kernel does neither, but it ignores paused time. So a node uses one only in the program
+//! `swim`, or on its own thread.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -58,7 +58,7 @@ mod kernel {
     use tokio::io::Interest;
     use tokio::io::unix::AsyncFd;
 
-    /// Tokio's timer is as late on average. Deadlines that are closer together share one wake-up.
+    /// Lets close deadlines share one wake-up. Tokio's timer also fires about this late.
     const SLACK: Duration = Duration::from_millis(1);
     /// A deadline that has passed goes through the reactor too, which then finds the datagrams.
     const MIN_DELAY: Duration = Duration::from_nanos(1);
