@@ -308,6 +308,16 @@ impl Namesakes {
         }
     }
 
+    /// Prolongs the open checks by the time in which this node stood still. Their questions may not
+    /// have left it, and their answers may wait in a socket.
+    pub(crate) fn prolong_checks(&mut self, standstill: Duration, now: Instant) {
+        for check in self.checks.values_mut() {
+            if check.presence(now - standstill) == Presence::Unknown {
+                check.started = now.min(check.started + standstill);
+            }
+        }
+    }
+
     /// Removes the check of an address, because a member has joined or restarted there.
     pub(crate) fn forget(&mut self, address: &SocketAddr) {
         self.checks.remove(address);

@@ -27,7 +27,7 @@ impl NodeCore {
     /// Informs the mechanisms of a gap that has just ended, so that they blame no member for it.
     #[cold]
     pub(super) fn handle_end_of_gap(&mut self, gap: Gap, lasted: Duration) {
-        let Self { env, joiner, outbox, view, wake_up, .. } = self;
+        let Self { env, guard, joiner, outbox, view, wake_up, .. } = self;
         joiner.acceptance.recount_probes(env.now);
         match gap {
             // The protocol sees this gap on its own clock. `set_time` has already suspended this
@@ -36,6 +36,8 @@ impl NodeCore {
                 wake_up.record_standstill(env, lasted);
                 view.isolation.record_standstill(lasted, env.now);
                 env.unlisted.prolong_wait(lasted, env.now);
+                joiner.seeds.prolong_wait(lasted);
+                guard.namesakes.prolong_checks(lasted, env.now);
                 outbox.streams.mark_outage(None);
             }
             // No timer has run out, so no stream has failed and no wait was cut short.

@@ -46,17 +46,39 @@ fn leave_of_any_clone_evicts_nobody() {
     }
 }
 
-/// Lets the seed ask a member whether it still runs, on a stream that then hangs.
-fn occupy_stream_of_seed(cluster: &mut Cluster, member: usize) {
-    let clone = start_clone(cluster, member, LATER);
+/// Delivers the join request of a clone, before any other node runs.
+fn deliver_join(cluster: &mut Cluster, clone: usize) {
     cluster.nodes[clone].handle_timeout(cluster.now);
     while cluster.take_output(clone) {}
     while let Some(request) = cluster.in_flight.pop_front() {
         cluster.deliver(request, &mut NoFaults);
     }
+}
+
+/// Lets the seed ask a member whether it still runs, on a stream that then hangs.
+fn occupy_stream_of_seed(cluster: &mut Cluster, member: usize) {
+    let clone = start_clone(cluster, member, LATER);
+    deliver_join(cluster, clone);
     while cluster.take_output(SEED) {}
     cluster.in_flight.clear();
     cluster.nodes.pop();
+}
+
+#[test]
+fn pause_of_the_seed_evicts_nobody() {
+    for pause in [2, 3, 9, 29] {
+        let mut cluster = Cluster::new((0..SIZE).map(config));
+        let clone = start_clone(&mut cluster, 1, LATER);
+        deliver_join(&mut cluster, clone);
+        // The seed stands still before it can ask the member, and then reads the next request.
+        cluster.now += pause * SECOND;
+        deliver_join(&mut cluster, clone);
+        for _ in 0..20 {
+            let listed = cluster.nodes[SEED].members().get("n1").unwrap().address;
+            assert_eq!(listed, addr(1), "after a pause of {pause} s");
+            cluster.run(SECOND);
+        }
+    }
 }
 
 #[test]

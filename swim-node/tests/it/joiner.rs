@@ -103,3 +103,22 @@ fn query_does_not_overtake_delayed_events() {
     assert!(!first.is_joining(), "a caller would send its query now");
     assert_eq!(first.protocol().delayed_events(), 0);
 }
+
+#[test]
+fn pause_of_a_joining_seed_starts_no_cluster() {
+    for pause in [10, 60] {
+        let mut cluster = Cluster::new((0..3).map(config));
+        let mut seed = config(3);
+        seed.seeds.push(addr(3).to_string());
+        cluster.nodes.push(NodeCore::new(seed, cluster.now).unwrap());
+        cluster.nodes[3].handle_timeout(cluster.now);
+        while cluster.take_output(3) {}
+        // Its request is still in flight when it runs again.
+        cluster.now += pause * SECOND;
+        cluster.nodes[3].handle_timeout(cluster.now);
+        assert!(!cluster.nodes[3].is_ready(), "after a pause of {pause} s");
+        cluster.run(5 * SECOND);
+        assert!(cluster.nodes[3].is_ready());
+        assert_eq!(cluster.nodes[3].members().live_count(), 4);
+    }
+}
