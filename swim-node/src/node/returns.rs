@@ -36,7 +36,7 @@ impl NodeCore {
                 wake_up.record_standstill(env, lasted);
                 view.isolation.record_standstill(lasted, env.now);
                 env.unlisted.prolong_wait(lasted, env.now);
-                joiner.seeds.prolong_wait(lasted);
+                joiner.seeds.prolong_wait(lasted, env.now);
                 guard.namesakes.prolong_checks(lasted, env.now);
                 outbox.streams.mark_outage(None);
             }

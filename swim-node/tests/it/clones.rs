@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use swim_node::swim_core::{EventKind, GossipMessage, MemberState, MemberUpdate};
+use swim_node::swim_core::{EventKind, GossipMessage, MemberState, MemberUpdate, Options};
 use swim_node::{Event, NodeCore};
 
 use crate::network::{Faults, NoFaults};
@@ -66,17 +66,23 @@ fn occupy_stream_of_seed(cluster: &mut Cluster, member: usize) {
 
 #[test]
 fn pause_of_the_seed_evicts_nobody() {
-    for pause in [2, 3, 9, 29] {
-        let mut cluster = Cluster::new((0..SIZE).map(config));
-        let clone = start_clone(&mut cluster, 1, LATER);
-        deliver_join(&mut cluster, clone);
-        // The seed stands still before it can ask the member, and then reads the next request.
-        cluster.now += pause * SECOND;
-        deliver_join(&mut cluster, clone);
-        for _ in 0..20 {
-            let listed = cluster.nodes[SEED].members().get("n1").unwrap().address;
-            assert_eq!(listed, addr(1), "after a pause of {pause} s");
-            cluster.run(SECOND);
+    // With rare probes, the seed has no other timer that would show the pause.
+    for (options, phases) in [(Options::default(), 1), (Options::wan(), 5)] {
+        for (phase, pause) in (0..phases).flat_map(|it| [(it, 2), (it, 9), (it, 29)]) {
+            let mut configs = Vec::from_iter((0..4).map(config));
+            configs.iter_mut().for_each(|it| it.options = options.clone());
+            let mut cluster = Cluster::new(configs);
+            cluster.run((60 + phase) * SECOND);
+            let clone = start_clone(&mut cluster, 1, LATER);
+            deliver_join(&mut cluster, clone);
+            // The seed stands still before it can ask the member, and then reads the next request.
+            cluster.now += pause * SECOND;
+            deliver_join(&mut cluster, clone);
+            for _ in 0..20 {
+                let listed = cluster.nodes[SEED].members().get("n1").unwrap().address;
+                assert_eq!(listed, addr(1), "a pause of {pause} s in phase {phase} of {phases}");
+                cluster.run(SECOND);
+            }
         }
     }
 }

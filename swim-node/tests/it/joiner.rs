@@ -122,3 +122,17 @@ fn pause_of_a_joining_seed_starts_no_cluster() {
         assert_eq!(cluster.nodes[3].members().live_count(), 4);
     }
 }
+
+#[test]
+fn long_pause_delays_no_cluster_start() {
+    let mut seed = config(0);
+    seed.seeds = vec![addr(0).to_string(), addr(5).to_string()];
+    let mut cluster = Cluster::unconnected([seed]);
+    cluster.run(SECOND);
+    // The timers stay overdue after the datagram, so the next input shows the same hour again.
+    cluster.now += 3_600 * SECOND;
+    cluster.nodes[0].handle_datagram(cluster.now, addr(9), &mut [0; 8]);
+    cluster.now += SECOND;
+    cluster.run(11 * SECOND);
+    assert!(cluster.nodes[0].is_ready());
+}
