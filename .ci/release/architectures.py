@@ -28,6 +28,8 @@ def run(lab: Lab, arm: str, transport: str) -> None:
     for name, program in programs.items():
         flags = lab.quic_flags(name) if transport == "quic" else [f"--keyring-file={keyring}"]
         flags += [f"--join={seed.gossip}" for seed in lab.agents[:1]]
+        # qemu does not pass on the question which user owns a connection.
+        flags += ["--trust-local-users"]
         agent = lab.agent(name, f"--data-dir={lab.folder / name}", *flags)
         agent.program = program
         agent.start().swim("service", "add", name, "--port=80")
