@@ -28,7 +28,7 @@ def run(lab: Lab, arm: str, transport: str) -> None:
     for name, program in programs.items():
         flags = lab.quic_flags(name) if transport == "quic" else [f"--keyring-file={keyring}"]
         flags += [f"--join={seed.gossip}" for seed in lab.agents[:1]]
-        # qemu does not pass on the question which user owns a connection.
+        # qemu has no sock_diag, so the agent cannot find out which user has connected.
         flags += ["--trust-local-users"]
         agent = lab.agent(name, f"--data-dir={lab.folder / name}", *flags)
         agent.program = program

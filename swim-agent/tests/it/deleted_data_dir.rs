@@ -79,7 +79,7 @@ fn problems(agent: &Agent) -> String {
     agent.get("/v1/info")["data_dir_problems"].to_string()
 }
 
-/// Waits for the end of the writes, because the agent takes a change during one for its own.
+/// Waits until the agent writes none of these files. It misses a change to one that it is writing.
 fn until_written(agent: &Agent, data: &Path, files: &[&str]) {
     // A write that takes longer shows as a problem.
     const HANG: Duration = Duration::from_secs(3);

@@ -24,8 +24,9 @@ use crate::outbox::streams::Purpose;
 /// Longest time in which the member must answer. TCP repeats the opening of a connection after a
 /// second. It is two probe intervals if that is less, so that a restart is accepted before a death.
 const MAX_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time between the wake-ups during a check. Only an overdue timer shows a standstill.
-const HEARTBEAT: Duration = Duration::from_millis(500);
+/// Time between the wake-ups during a check. They send nothing. But this node notices that it stood
+/// still only by an overdue timer, and its next probe may be seconds away.
+const WAKE_UP_INTERVAL: Duration = Duration::from_millis(500);
 /// Time for which the result of a check counts. A restarted member repeats its join within it.
 const VALIDITY: Duration = Duration::from_secs(30);
 /// Time for which a refused newcomer counts as a clone. It then replaces no member that only
@@ -113,7 +114,7 @@ pub(crate) struct Namesakes {
     own_reported: Option<Instant>,
     /// The answer to the join request in the current packet, if the request was removed.
     refusal: Option<Reachability>,
-    next_heartbeat: Option<Instant>,
+    next_wake_up: Option<Instant>,
 }
 
 impl Namesakes {
@@ -260,7 +261,7 @@ impl Namesakes {
             let timeout = MAX_TIMEOUT.min(2 * env.protocol.probe_interval());
             let check = Check { name, newcomers, started: now, timeout, presence, has_weak_answer };
             self.checks.insert(address, check);
-            self.next_heartbeat.get_or_insert(now + HEARTBEAT);
+            self.next_wake_up.get_or_insert(now + WAKE_UP_INTERVAL);
         }
         Presence::Unknown
     }
@@ -313,14 +314,14 @@ impl Namesakes {
     }
 
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        self.next_heartbeat
+        self.next_wake_up
     }
 
     /// Schedules the next wake-up, if the last one is due and a check is still open.
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
-        if self.next_heartbeat.take_if(|at| *at <= now).is_some() {
+        if self.next_wake_up.take_if(|at| *at <= now).is_some() {
             let is_open = self.checks.values().any(|it| it.presence(now) == Presence::Unknown);
-            self.next_heartbeat = is_open.then(|| now + HEARTBEAT);
+            self.next_wake_up = is_open.then(|| now + WAKE_UP_INTERVAL);
         }
     }
 
