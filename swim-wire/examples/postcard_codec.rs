@@ -1,4 +1,4 @@
-//! A complete codec in the format of the crate `postcard`. It needs the feature `serde` of
+//! A complete codec in the format of the crate `postcard` 2. It needs the feature `serde` of
 //! `swim-core`, which also checks names and metadata.
 
 use serde::{Deserialize, Serialize};
@@ -19,19 +19,17 @@ pub(crate) struct Postcard {
 }
 
 fn len(value: &impl Serialize) -> usize {
-    let size = postcard::ser_flavors::Size::default();
-    postcard::serialize_with_flavor(value, size).expect("messages can be serialized")
+    postcard::serialized_size(value).expect("messages can be serialized")
 }
 
 fn put(value: &impl Serialize, packet: &mut BytesMut) {
-    let written = postcard::to_extend(value, std::mem::take(packet));
-    *packet = written.expect("messages can be serialized");
+    postcard::to_extend(value, packet).expect("messages can be serialized");
 }
 
 /// Returns a value and the bytes after it.
 fn take<'a, T: Deserialize<'a>>(packet: &'a [u8]) -> Result<(T, &'a [u8]), DecodeError> {
-    let invalid = |error: postcard::Error| DecodeError::Invalid { reason: error.to_string() };
-    postcard::take_from_bytes(packet).map_err(invalid)
+    postcard::take_from_bytes(packet)
+        .map_err(|error| DecodeError::Invalid { reason: error.to_string() })
 }
 
 impl Postcard {

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from lib.cargo import Json
 
-VERSION = "0.51.0"
+VERSION = "0.52.0"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "swim-ci"
 
 

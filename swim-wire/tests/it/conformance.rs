@@ -161,8 +161,10 @@ fn each_fault_is_found_by_its_rule() {
 }
 
 /// Serializes a message with postcard and deserializes it.
-fn by_serde(message: &GossipMessage) -> Result<GossipMessage, postcard::Error> {
-    postcard::from_bytes(&postcard::to_extend(message, Vec::new()).unwrap())
+fn by_serde(message: &GossipMessage) -> Result<GossipMessage, String> {
+    let mut bytes = Vec::new();
+    postcard::to_extend(message, &mut bytes).unwrap();
+    postcard::from_bytes(&bytes).map_err(|error| error.to_string())
 }
 
 #[test]
