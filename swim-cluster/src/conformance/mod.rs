@@ -37,9 +37,9 @@ use swim_transport::Transport;
 use tokio::time::sleep;
 
 use crate::builder::NodeBuilder;
+use crate::context::NO_SIGNATURES;
 use crate::diagnostics::WatchState;
 use crate::node::Node;
-use crate::shared::NO_SIGNATURES;
 use datagrams::Taps;
 pub use report::{Check, Report};
 use report::{Finding, Outcome};

@@ -11,8 +11,8 @@ use swim_wire::{Codec as _, ProtobufCodec};
 
 use crate::builder::NodeBuilder;
 use crate::error::SpawnError;
-use crate::internal::lock;
 use crate::node::Node;
+use crate::util::lock;
 
 /// The start of each test datagram. It begins like a packet of a node, because a transport may
 /// share its port with another protocol.

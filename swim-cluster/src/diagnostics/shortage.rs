@@ -5,13 +5,15 @@
 //! whose UDP is blocked need a stream, so the node does not reach them without descriptors or
 //! ports. A process that cannot allocate memory at all ends, and is reported as crashed.
 
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use swim_transport::Shortage;
 use tokio::time::Instant;
 
-use crate::internal::lock;
+use crate::util::lock;
 
 /// Shortest time between two log lines about the same resource.
 const LOG_PAUSE: Duration = Duration::from_secs(60);
@@ -69,6 +71,28 @@ impl State {
             self.logged.push((shortage, now));
         }
         is_due
+    }
+}
+
+/// Checks that this process can open a socket now. It explains the failures of libraries that do
+/// not pass on the error of the system.
+pub(crate) fn check_sockets() -> Result<(), Shortage> {
+    open_socket(Ipv4Addr::LOCALHOST.into()).map(drop)
+}
+
+/// Returns `None` if the host has no such address or family.
+pub(crate) fn open_socket(ip: IpAddr) -> Result<Option<UdpSocket>, Shortage> {
+    match UdpSocket::bind((ip, 0)) {
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(Shortage::Ports),
+        bound => unless_short(bound),
+    }
+}
+
+/// Turns an error into `None`, unless it is a shortage.
+pub(crate) fn unless_short<T>(result: io::Result<T>) -> Result<Option<T>, Shortage> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(error) => Shortage::of(&error).map_or(Ok(None), Err),
     }
 }
 

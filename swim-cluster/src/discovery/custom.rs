@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::{fmt, io};
 
-use crate::panics::catch_future;
+use crate::util::panics::catch_future;
 
 type HostLookup = Pin<Box<dyn Future<Output = io::Result<Vec<IpAddr>>> + Send>>;
 

@@ -6,7 +6,7 @@ use std::time::Instant;
 use swim_node::{JoinId, NodeCore};
 use tokio::sync::oneshot;
 
-use crate::driver::command::{Reply, reply_with};
+use crate::calls::command::{Reply, reply_with};
 use crate::error::{JoinError, Joined};
 
 /// Callers that have not received their replies.

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use super::command::reply_with;
 use super::input::{AddressChange, Input};
 use super::seed_lookups::SeedLookups;
 use super::sources::Wake;
-use super::{BoundTransport, Command, Driver, late_state, now, query_router, request_router};
-use crate::address::host;
+use super::{BoundTransport, Driver, late_state, now, query_router, request_router};
+use crate::calls::command::{Command, reply_with};
 use crate::diagnostics::info::Info;
+use crate::diagnostics::shortage::check_sockets;
 use crate::discovery::SHORTAGE_PAUSE;
-use crate::internal::lock;
+use crate::error::stop_cause::StopCause;
 use crate::state::StateWriter;
-use crate::stop_cause::StopCause;
+use crate::util::lock;
 
 impl Driver {
     /// Passes one input to the core, and its outputs on.
@@ -57,7 +57,7 @@ impl Driver {
     /// Looks for a shortage if accepts have failed.
     fn check_accepts(&mut self) {
         if self.sending.take_failed_accepts() > 0
-            && let Err(shortage) = host::check_sockets()
+            && let Err(shortage) = check_sockets()
         {
             self.context.shortages.note(shortage);
             self.core.close_idle_links(now());

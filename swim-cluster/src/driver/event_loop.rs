@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::sources::{Channels, Sources, Wake};
 use super::timer::Timer;
 use super::{Driver, MAX_INPUTS};
-use crate::panics::catch_future;
+use crate::util::panics::catch_future;
 
 /// Sleep time when no timer is set.
 const IDLE_SLEEP: Duration = Duration::from_secs(3600);

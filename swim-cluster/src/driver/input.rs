@@ -8,9 +8,9 @@ use swim_core::Decline;
 use swim_node::{Answer, IncomingQuery, LinkId, Lookup, StreamFailure, StreamId};
 use tokio::sync::oneshot;
 
-use crate::address::status::Status;
 use crate::discovery::Announcement;
 use crate::driver::BoundTransport;
+use crate::driver::address::status::Status;
 use crate::driver::dyn_transport::BoxStream;
 
 /// Input of the driver besides datagrams and commands. The queue and each task have room for

@@ -7,8 +7,8 @@ use tracing::Instrument as _;
 
 use super::input::Input;
 use super::{Driver, now};
+use crate::error::stop_cause::StopCause;
 use crate::events::EventItem;
-use crate::stop_cause::StopCause;
 
 impl Driver {
     /// Sends the packets of the core and publishes its events. Callers get their replies last, so

@@ -3,11 +3,11 @@
 use swim_node::{Members, NodeCore};
 use tokio::sync::watch;
 
+use crate::context::NodeContext;
 #[cfg(feature = "kv")]
 use crate::driver::kv_view::KvViewSender;
 use crate::events::ring_buffer::Writer;
 use crate::events::{EventItem, EventStream};
-use crate::shared::NodeContext;
 
 /// The sending ends of what users read.
 pub(super) struct Publisher {

@@ -15,17 +15,18 @@ use tokio::sync::{Semaphore, broadcast, mpsc};
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
+use crate::calls::command::Command;
+use crate::calls::queries::handlers::QueryHandlers;
+use crate::calls::queries::open_query::OpenQuery;
+use crate::calls::queries::received::{QueryStream, SharedQuery};
+use crate::calls::queries::{Query, Reply, ReplySender};
+use crate::context::NodeContext;
+use crate::context::patterns::Patterns;
 use crate::diagnostics::meter::Meter;
-use crate::driver::command::Command;
 use crate::driver::input::Input;
 use crate::driver::now;
 use crate::error::RespondError;
-use crate::internal::lock;
-use crate::queries::handlers::QueryHandlers;
-use crate::queries::open_query::OpenQuery;
-use crate::queries::received::{QueryStream, SharedQuery};
-use crate::queries::{Patterns, Query, Reply, ReplySender};
-use crate::shared::NodeContext;
+use crate::util::lock;
 
 /// Received queries about keys that are answered at a time.
 #[cfg(feature = "seal")]

@@ -2,25 +2,12 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use swim_node::{IncomingRequest, NodeCore, RequestError, RequestId};
-use tokio::sync::oneshot;
 
-use crate::handler_call::Refusal;
-use crate::requests::{Outcome, RequestHandlers};
-
-/// Receives the result of a request.
-pub(crate) type Caller = oneshot::Sender<Result<Vec<u8>, RequestError>>;
-
-/// A request that a user wants to send.
-pub(crate) struct NewRequest {
-    pub(crate) member: String,
-    pub(crate) name: String,
-    pub(crate) payload: Vec<u8>,
-    pub(crate) timeout: Duration,
-    pub(crate) caller: Caller,
-}
+use crate::calls::handler_call::Refusal;
+use crate::calls::requests::{Caller, NewRequest, Outcome, RequestHandlers};
 
 #[derive(Default)]
 pub(super) struct RequestRouter {

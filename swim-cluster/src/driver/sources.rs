@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
-use crate::driver::command::Command;
+use crate::calls::command::Command;
 use crate::driver::dyn_transport::Erased;
 use crate::driver::input::Input;
 use crate::driver::timer::Timer;

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::events::{EventItem, EventStream};
-use crate::internal::lock;
+use crate::util::lock;
 
 /// Number of latest events that the ring keeps in any case, within [`KEPT_BYTES`].
 const KEPT: usize = EventStream::KEPT;

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use swim_wire::seal::Zeroizing;
 
-use crate::internal::file::{self, Readers};
+use crate::util::file::{self, Readers};
 
 /// Reads a file that holds a secret, up to `most` + 1 bytes. A result longer than `most` means that
 /// the file is too long.

@@ -9,7 +9,7 @@ use swim_wire::seal::{Algorithm, KeyId, Keyring, Mode, WRAPPED_LEN};
 
 /// Request about keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Request {
+pub(crate) enum Request {
     /// Lists the keys.
     List,
     /// Adds a key for decryption. The key is sent encrypted.
@@ -22,7 +22,7 @@ pub(super) enum Request {
 
 impl Request {
     /// Encodes the payload of the query.
-    pub(super) fn to_payload(&self) -> Vec<u8> {
+    pub(crate) fn to_payload(&self) -> Vec<u8> {
         match self {
             Self::List => b"list".to_vec(),
             Self::Install(wrapped) => [b"install ", &wrapped[..]].concat(),
@@ -91,7 +91,7 @@ impl MemberKeys {
     }
 
     /// Decodes an answer; `None` if it is invalid.
-    pub(super) fn parse(payload: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(payload: &[u8]) -> Option<Self> {
         let mut lines = std::str::from_utf8(payload).ok()?.lines();
         let mode = lines.next()?;
         let sealing = Mode::ALL.into_iter().find(|one| one.name() == mode)?;

@@ -8,10 +8,10 @@ use std::{fmt, io};
 use swim_transport::internal::is_shortage;
 use swim_wire::seal::Keyring;
 
-use crate::internal::file::is_unconfirmed;
 use crate::keys::error::KeysError;
 use crate::keys::file::write_private;
-use crate::panics::catch;
+use crate::util::file::is_unconfirmed;
+use crate::util::panics::catch;
 
 type Callback = dyn Fn(&Keyring) -> io::Result<()> + Send + Sync;
 

@@ -14,10 +14,10 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::member_change::{MemberChange, MemberChangeKind};
+use crate::context::NodeContext;
+use crate::context::tasks::sleep_until;
 use crate::driver::kv_view::KvView;
 use crate::node::Node;
-use crate::shared::NodeContext;
-use crate::tasks::sleep_until;
 
 /// Longest time after a leave for which a last write is awaited.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -21,13 +21,13 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
-use super::setup::{ReadTask, Reading, start_reading};
 use super::{Kv, KvError, refusal};
 use crate::builder::NodeBuilder;
-use crate::internal::lock;
+use crate::builder::kv::{ReadTask, Reading, start_reading};
 use crate::node::Node;
 use crate::state::data_dir::DataDir;
 use crate::state::key_file::{Changes, Failure, KeyFile};
+use crate::util::lock;
 
 /// Most writes in the queue, and in one sync. Further callers wait.
 const MAX_WAITING: usize = 128;

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 
 use swim_core::MemberId;
 
+use crate::calls::Command;
 use crate::diagnostics::shortage::ShortageLog;
 use crate::diagnostics::{Contact, Incident, Info, RoundTrip};
-use crate::driver::Command;
 use crate::error::{RoundTripError, Stopped};
 use crate::node::Node;
 use crate::state::data_dir::DataDir;

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use tokio::runtime::Handle;
 
 use crate::builder::NodeBuilder;
-use crate::internal::lock;
 use crate::node::Node;
+use crate::util::lock;
 
 /// # Start, name and addresses
 impl Node {
@@ -49,7 +49,7 @@ impl Node {
 
     /// Returns the place of this start in the history of the data directory.
     #[doc(hidden)]
-    pub fn run(&self) -> crate::internal::run::Run {
+    pub fn run(&self) -> crate::util::run::Run {
         self.context.run
     }
 }

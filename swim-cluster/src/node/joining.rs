@@ -2,10 +2,10 @@
 
 use swim_core::{MemberId, MemberState};
 
-use crate::driver::command::Command;
+use crate::calls::command::Command;
+use crate::context::tasks::run_on;
 use crate::error::{ForceLeaveError, JoinError, Joined, Stopped};
 use crate::node::Node;
-use crate::tasks::run_on;
 
 /// # Join, and remove other members
 impl Node {

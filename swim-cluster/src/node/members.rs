@@ -3,7 +3,7 @@
 use swim_node::Members;
 use tokio::sync::watch;
 
-use crate::driver::command::Command;
+use crate::calls::command::Command;
 use crate::error::Stopped;
 use crate::events::EventStream;
 use crate::node::Node;

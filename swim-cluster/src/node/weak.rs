@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
-use crate::driver::{Command, Outputs};
+use crate::calls::Command;
+use crate::context::NodeContext;
+use crate::driver::Outputs;
 use crate::node::Node;
-use crate::shared::NodeContext;
 
 /// A handle that does not keep its node running; from [`Node::downgrade`].
 #[derive(Clone)]

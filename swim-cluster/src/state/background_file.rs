@@ -13,9 +13,9 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::internal::file::{self, Readers};
-use crate::internal::lock;
 use crate::state::data_dir::DataDir;
+use crate::util::file::{self, Readers};
+use crate::util::lock;
 
 /// Least pause between two writes, and between two reads that lack resources.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -11,9 +11,9 @@ use std::{fmt, io};
 
 use fs4::TryLockError;
 
-use crate::internal::file::{create_directory, open_private};
-use crate::internal::lock;
-use crate::state::error::StateError;
+use crate::error::state::StateError;
+use crate::util::file::{create_directory, open_private};
+use crate::util::lock;
 
 /// Locked while a node uses the directory.
 pub(super) const LOCK_FILE: &str = "lock";

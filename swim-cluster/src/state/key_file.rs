@@ -13,12 +13,12 @@ use std::path::{Path, PathBuf};
 
 use prost::Message;
 
-use crate::internal::file::{self, Readers};
+use crate::error::state::StateError;
 use crate::state::data_dir::DataDir;
 use crate::state::directory_lock::is_at_path;
-use crate::state::error::StateError;
 use crate::state::frame;
 use crate::state::store::{KEY_FILE, SLACK};
+use crate::util::file::{self, Readers};
 
 const HEADER: &[u8; frame::HEADER.len()] = b"SWIMKV\x00\x01";
 /// Kind of a frame after which its write goes on.

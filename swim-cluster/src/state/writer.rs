@@ -16,13 +16,13 @@ use tokio::runtime::Handle;
 use tokio::time::timeout;
 
 use crate::diagnostics::meter::Meter;
+use crate::error::state::StateError;
 use crate::error::{SaveError, Stopped};
-use crate::internal::lock;
 use crate::state::data_dir::DataDir;
-use crate::state::error::StateError;
 use crate::state::model::State;
 use crate::state::record::{Record, Remembered};
 use crate::state::store::Store;
+use crate::util::lock;
 
 /// Longest time before changes to members and the clock are synced to disk.
 const SYNC_DELAY: Duration = Duration::from_secs(5);

@@ -15,7 +15,7 @@ use crate::driver::dyn_transport::DynTransport;
 use crate::driver::input::Input;
 use crate::driver::streams::exchange::{CONNECT_TIMEOUT, Exchange, Failure};
 use crate::driver::streams::frame;
-use crate::panics::catch_future;
+use crate::util::panics::catch_future;
 
 /// Streams that this node opens. The core limits their number.
 pub(crate) struct OutboundStreams {

@@ -19,7 +19,7 @@ use crate::driver::dyn_transport::{BoxStream, DynTransport};
 use crate::driver::input::{Input, LinkInput};
 use crate::driver::streams::exchange::{Exchange, Failure};
 use crate::driver::streams::frame::ReadError;
-use crate::panics::catch_future;
+use crate::util::panics::catch_future;
 
 /// Size limit of a packet on a link, in bytes: four times what a node sends, for other codecs.
 const MAX_PACKET: usize = 128 << 10;
