@@ -12,7 +12,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anstream::{AutoStream, ColorChoice};
-use clap::ValueEnum;
 use serde_json::{Map, Value};
 use swim_admin::flags;
 use swim_cli::output::journal::{self, Priority};
@@ -31,31 +30,7 @@ use tracing_subscriber::prelude::*;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Registry, reload};
 
-/// Log levels. Each includes the ones before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum LogLevel {
-    /// No logs.
-    Off,
-    /// Errors that stop the agent.
-    Error,
-    /// Also problems that need attention.
-    Warn,
-    /// Also changes of members.
-    Info,
-    /// Also details that explain the changes.
-    Debug,
-    /// Everything.
-    Trace,
-}
-
-/// Formats of log lines.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum LogFormat {
-    /// Plain text.
-    Text,
-    /// One JSON object per line.
-    Json,
-}
+use crate::settings::{LogFormat, LogLevel};
 
 /// The field in which an event of the libraries names a setting. The log shows its flag instead.
 const SETTING: &str = "setting";

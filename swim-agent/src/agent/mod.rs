@@ -22,8 +22,7 @@ use tokio::runtime;
 use tracing::warn;
 
 use crate::early_signals::EarlySignals;
-use crate::settings::{self, Flags, Loaded, Scope, Settings};
-use logging::LogFormat;
+use crate::settings::{self, Flags, Loaded, LogFormat, Scope, Settings};
 use running::{Process, RunningAgent};
 use shares::BLOCKING_THREADS;
 

@@ -5,6 +5,32 @@ use swim_admin::address;
 use swim_cluster::Options;
 use swim_cluster::keys::Mode;
 
+/// Log levels. Each includes the ones before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum LogLevel {
+    /// No logs.
+    Off,
+    /// Errors that stop the agent.
+    Error,
+    /// Also problems that need attention.
+    Warn,
+    /// Also changes of members.
+    Info,
+    /// Also details that explain the changes.
+    Debug,
+    /// Everything.
+    Trace,
+}
+
+/// Formats of log lines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum LogFormat {
+    /// Plain text.
+    Text,
+    /// One JSON object per line.
+    Json,
+}
+
 /// Timing presets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Profile {
