@@ -52,6 +52,12 @@ def shipped_crates(workspace: Path = ROOT) -> list[str]:
     return [it for it in found if found[it]["publish"] is None and it != FEATURES_PACKAGE]
 
 
+def shipped_folders(workspace: Path) -> list[str]:
+    """Returns the folders of the packages that are published."""
+    found = packages(workspace)
+    return [str(Path(found[it]["manifest_path"]).parent) for it in shipped_crates(workspace)]
+
+
 def write_manifest(folder: Path, manifest: Mapping[str, Any]) -> None:
     """Writes a `Cargo.toml`, each of its tables on one line."""
 

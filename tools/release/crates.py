@@ -67,15 +67,20 @@ def published_readme(text: str, version: str) -> str:
 def write_renamed(root: Path, out: Path, registry: str = CRATES_IO) -> list[Crate]:
     """Writes the workspace from the files that git tracks. Returns its crates in upload order."""
     packages = shipped(root)
-    command = ["git", "ls-files", "-z", "Cargo.toml", "Cargo.lock", *packages]
+    folders = {
+        name: Path(it["manifest_path"]).parent.relative_to(root.resolve()).as_posix()
+        for name, it in packages.items()
+    }
+    command = ["git", "ls-files", "-z", "Cargo.toml", "Cargo.lock", *folders.values()]
     for file in subprocess.check_output(command, cwd=root, encoding="utf-8").split("\0")[:-1]:
         (out / file).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(root / file, out / file)
 
     workspace = out / "Cargo.toml"
-    replace(workspace, r"((default-)?members) = \[[^]]*\]", rf"\1 = {json.dumps(list(packages))}")
+    members = json.dumps(list(folders.values()))
+    replace(workspace, r"((default-)?members) = \[[^]]*\]", rf"\1 = {members}")
     for old, new in RENAMED.items():
-        manifest = out / old / "Cargo.toml"
+        manifest = out / folders[old] / "Cargo.toml"
         replace(manifest, f'name = "{old}"', f'name = "{new}"')
         replace(manifest, r"\[lib\]", f'[lib]\nname = "{old.replace("-", "_")}"')
         replace(workspace, rf"{old} = \{{", rf'\g<0> package = "{new}",')
@@ -83,12 +88,13 @@ def write_renamed(root: Path, out: Path, registry: str = CRATES_IO) -> list[Crat
     for name, package in packages.items():
         if registry != CRATES_IO:
             replace(workspace, rf"{name} = \{{", rf'\g<0> registry = "{registry}",')
-        readme = out / name / "README.md"
+        readme = out / folders[name] / "README.md"
         readme.write_text(published_readme(readme.read_text("utf-8"), package["version"]), "utf-8")
     return [Crate(name, it["version"], it["description"]) for name, it in shipped(out).items()]
 
 
 def link_repository(workspace: Path, url: str) -> None:
     """Makes the page of each crate link to the repository."""
-    for manifest in workspace.glob("*/Cargo.toml"):
+    for package in shipped(workspace).values():
+        manifest = Path(package["manifest_path"])
         replace(manifest, r"\[package\]", f'[package]\nrepository = "{url}"')

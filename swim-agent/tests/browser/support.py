@@ -20,7 +20,7 @@ from lab import wait as until
 from lab.ports import free_port
 
 SWIM = os.environ["SWIM"]
-WEB = Path(__file__).resolve().parents[3] / "swim-admin" / "web"
+WEB = Path(__file__).resolve().parents[3] / "parts/swim-admin/web"
 
 
 class Agent(lab.Agent):
