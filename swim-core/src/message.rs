@@ -10,7 +10,7 @@
 // - `swim-core/src/engine/message.rs`: the variant with indices in place of names. It exists only
 //   if the engine handles the kind itself. `protocol/dispatch.rs` translates to it.
 // - `swim-wire/src/message/`: the encoder and the decoder.
-// - `swim-node/src/guard/rules.rs`: its cost, the sources that may send it, and whether it goes by
+// - `swim-node/src/packet/rules.rs`: its cost, the sources that may send it, and whether it goes by
 //   datagram or stream.
 // - `swim-wire/tests/it/common/schema.rs`: the comparison with the codec that prost generates.
 // - `swim-wire/src/conformance/messages.rs`, `tools/fuzz/src/choices.rs`: random messages.
