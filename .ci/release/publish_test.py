@@ -35,7 +35,7 @@ class RenamingTest(unittest.TestCase):
         self.assertLess(self.order.index("swim-cluster"), self.order.index("swim-quic"))
 
     def test_readmes_lead_to_the_published_packages(self) -> None:
-        for readme in self.out.glob("*/README.md"):
+        for readme in self.out.glob("**/README.md"):
             for wrong in (crates.GIT_URL, "another project", *crates.RENAMED):
                 self.assertNotIn(wrong, readme.read_text("utf-8"))
 
