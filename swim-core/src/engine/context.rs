@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use super::budget::Budget;
-use super::dissemination::broadcast_queue::SENT;
-use super::membership::sample::Sample;
-use super::membership::table::Table;
 use super::message::{Dest, DigestRef, MemberIdx, Message, Outgoing};
 use super::output::{Output, Profile};
+use super::table::sample::Sample;
+use super::table::{SENT, Table};
 use super::timers::{Deadlines, Timer, TimerKey};
 use crate::config::{Config, Timers};
 use crate::formulas;

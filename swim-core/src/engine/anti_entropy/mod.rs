@@ -2,4 +2,3 @@
 
 pub(crate) mod digest_exchange;
 pub(crate) mod full_sync;
-pub(crate) mod view_hash;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::Gossiper;
 use super::room::Room;
 use crate::engine::Engine;
-use crate::engine::membership::sample::Sample;
 use crate::engine::message::{Dest, MemberIdx, Message};
 use crate::engine::output::{Output, Profile};
+use crate::engine::table::sample::Sample;
 use crate::engine::timers::Timer;
 use crate::time::Time;
 

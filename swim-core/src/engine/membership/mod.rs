@@ -10,16 +10,11 @@ pub(crate) mod leave;
 pub(crate) mod local_profile;
 pub(crate) mod merge;
 pub(crate) mod name_conflict;
-pub(crate) mod neighbours;
 mod precedence;
-pub(crate) mod probe_order;
-pub(crate) mod probe_schedule;
 pub(crate) mod reconnect;
 pub(crate) mod records;
 pub(crate) mod refutation;
 mod replacement;
-pub(crate) mod sample;
-pub(crate) mod table;
 pub(crate) mod tombstones;
 
 use absence::Absence;

@@ -5,13 +5,14 @@
 
 use super::UserEvents;
 use crate::engine::Engine;
-use crate::engine::dissemination::broadcast_queue::{MOST_SENT, Priority, RECEIVED, SENT, Urgency};
+use crate::engine::dissemination::broadcast_queue::{MOST_SENT, Priority, RECEIVED, Urgency};
 use crate::engine::dissemination::gossip_round::GATHER;
 use crate::engine::dissemination::piggyback::MISFITS;
-use crate::engine::membership::sample::Sample;
 use crate::engine::message::{Dest, MemberIdx, NoticeMessage};
 use crate::engine::min_max_heap::Heap;
 use crate::engine::output::{Output, Profile};
+use crate::engine::table::SENT;
+use crate::engine::table::sample::Sample;
 use crate::engine::timers::Timer;
 use crate::event_envelope::{Body, Notice, Stamp};
 use crate::rng::SwimRng;

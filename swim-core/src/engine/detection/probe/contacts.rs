@@ -7,9 +7,9 @@ use std::time::Duration;
 use crate::config::MAX_RELAYS;
 use crate::engine::context::Context;
 use crate::engine::detection::Prober;
-use crate::engine::membership::sample::Sample;
 use crate::engine::message::MemberIdx;
 use crate::engine::output::{Output, Profile};
+use crate::engine::table::sample::Sample;
 use crate::member::MemberState;
 use crate::time::Time;
 

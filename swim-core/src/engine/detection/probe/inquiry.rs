@@ -8,9 +8,9 @@
 use super::probe_state::{AskedRelays, NextPing, PINGS, Probe, ProbePhase};
 use crate::config::MAX_RELAYS;
 use crate::engine::detection::Prober;
-use crate::engine::membership::sample::Sample;
 use crate::engine::message::{Dest, MemberIdx, Message, Rumor, Source};
 use crate::engine::output::{Output, Profile};
+use crate::engine::table::sample::Sample;
 use crate::engine::timers::Timer;
 use crate::kind::Seq;
 use crate::member::MemberState;

@@ -14,7 +14,7 @@ pub(crate) mod probe_state;
 pub(crate) mod probe_timeout;
 pub(crate) mod recent_pings;
 pub(crate) mod relay;
-pub(crate) mod rtt;
+mod round_trips;
 pub(crate) mod stream_fallback;
 
 use super::Prober;

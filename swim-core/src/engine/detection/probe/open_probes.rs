@@ -6,12 +6,13 @@ use std::ops::{Index, IndexMut};
 use hashbrown::HashTable;
 
 use super::probe_state::{Pings, Probe, ProbePhase, SEQS, StreamPing, is_stream_seq};
-use super::rtt::{LateAcks, Rtt};
+use super::round_trips::LateAcks;
 use crate::engine::context::LEAST_DELAY;
 use crate::engine::detection::Prober;
-use crate::engine::membership::table::Probed;
 use crate::engine::message::MemberIdx;
 use crate::engine::output::{Output, Profile};
+use crate::engine::table::Probed;
+use crate::engine::table::rtt::Rtt;
 use crate::engine::timers::{Deadlines, Timer, TimerKey};
 use crate::hash::mix;
 use crate::time::Time;

@@ -16,13 +16,13 @@ use std::time::Duration;
 
 use super::probe_state::{Ack, Probe, ProbePhase};
 use crate::config::Config;
-use crate::engine::anti_entropy::view_hash::buckets_for;
 use crate::engine::context::Context;
 use crate::engine::detection::Prober;
 use crate::engine::dissemination::room::Room;
-use crate::engine::membership::table::Probed;
 use crate::engine::message::{Dest, DigestRef, MemberIdx, Message, Rumor, Source};
 use crate::engine::output::{Output, Profile};
+use crate::engine::table::Probed;
+use crate::engine::table::view_hash::buckets_for;
 use crate::time::Time;
 
 /// Evidence that only streams get through.

@@ -1,18 +1,30 @@
 //! The member table: 24 bytes for each member, and its *profile* (name, address and metadata).
 
+pub(crate) mod neighbours;
+pub(crate) mod probe_order;
+pub(crate) mod probe_schedule;
+pub(crate) mod rtt;
+pub(crate) mod sample;
+pub(crate) mod unconfirmed;
+pub(crate) mod view_hash;
+
 use std::collections::BTreeSet;
 
-use super::absence::Unconfirmed;
-use super::neighbours::Neighbours;
-use super::probe_order::ProbeOrder;
-use super::probe_schedule::ProbeSchedule;
-use crate::engine::anti_entropy::view_hash::{ViewHash, version};
-use crate::engine::detection::probe::rtt::Rtt;
+use neighbours::Neighbours;
+use probe_order::ProbeOrder;
+use probe_schedule::ProbeSchedule;
+use rtt::Rtt;
+use unconfirmed::Unconfirmed;
+use view_hash::{ViewHash, version};
+
 use crate::engine::message::MemberIdx;
 use crate::engine::output::Profile;
 use crate::engine::vec_growth::make_room;
 use crate::member::{Incarnation, MemberState};
 use crate::time::Time;
+
+/// The weight of one transmission in the retransmit limit.
+pub(crate) const SENT: u32 = 2;
 
 /// The record of one member. It has 16 bytes, because a simulation holds 10^8 of them.
 #[derive(Debug, Clone, Copy)]
