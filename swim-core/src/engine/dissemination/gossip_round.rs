@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use super::Gossiper;
 use super::room::Room;
+use super::{Dissemination, Gossiper};
 use crate::engine::Engine;
 use crate::engine::message::{Dest, MemberIdx, Message};
 use crate::engine::output::{Output, Profile};
@@ -48,6 +48,15 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         }
     }
 
+    /// Arms the next gossip round if updates or user events wait, or a burst spreads.
+    #[inline]
+    pub(crate) fn arm_gossip(&mut self, now: Time, has_events: bool) {
+        let Dissemination { queue, burst, .. } = &self.dissemination;
+        if queue.len() > 0 || has_events || burst.is_spreading() {
+            self.arm_round(now);
+        }
+    }
+
     /// Arms the next gossip round, unless it is armed already or there is no member to send it to.
     #[inline]
     pub(crate) fn arm_round(&mut self, now: Time) {
@@ -75,10 +84,13 @@ impl<P: Profile> Engine<P> {
     pub(crate) fn gossip_round<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.dissemination.queue.round = self.dissemination.queue.round.wrapping_add(1);
         self.dissemination.queue.last_round = now;
-        self.send_backlog(now, out);
+        self.notifier(out).send_backlog(now);
         let has_only_events = self.dissemination.queue.len() == 0 && self.user_events.has_waiting();
-        let targets =
-            if has_only_events { self.next_event_targets() } else { self.round_targets(now) };
+        let targets = if has_only_events {
+            self.notifier(out).next_event_targets()
+        } else {
+            self.round_targets(now)
+        };
         // A long queue gets several datagrams for each target. After a healed partition or a mass
         // join, one datagram would take too many rounds.
         let datagrams = (self.dissemination.queue.len() / LONG_QUEUE).clamp(1, MOST_DATAGRAMS);
@@ -91,8 +103,8 @@ impl<P: Profile> Engine<P> {
                 self.send_one_datagram(target, &mut last, out);
                 last.bytes_left
             };
-            let room = self.room_for_events(bytes_left);
-            self.gossip_events(Dest::Member(target), room, out);
+            let room = self.notifier(out).room_for_events(bytes_left);
+            self.notifier(out).gossip_events(Dest::Member(target), room);
         }
         self.gossiper(out).compare_for_burst();
         if self.dissemination.queue.heap.is_empty() {
@@ -164,15 +176,13 @@ impl<P: Profile> Engine<P> {
     /// Arms the next gossip round if there is something to send.
     #[inline]
     pub(crate) fn arm_gossip<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        if self.has_gossip() || self.dissemination.burst.is_spreading() {
-            self.gossiper(out).arm_round(now);
-        }
+        let has_events = self.user_events.has_waiting();
+        self.gossiper(out).arm_gossip(now, has_events);
     }
 
     /// The room for updates beside `used` bytes of a datagram.
     pub(crate) fn room_beside(&self, used: usize) -> Room {
-        let room = Room::new(&self.cx.config, used);
-        if self.user_events.has_waiting() { room.shared() } else { room }
+        Room::new(&self.cx.config, used).shared_if(self.user_events.has_waiting())
     }
 
     pub(crate) fn has_gossip(&self) -> bool {

@@ -85,9 +85,9 @@ impl<P: Profile> Engine<P> {
             return;
         }
         // Waiting user events go first: members accept them only for a while after the leave.
-        self.flush_backlog(now, out);
-        self.end_delay(now, out);
-        self.send_buffered_events(now, out);
+        self.notifier(out).flush_backlog(now);
+        self.notifier(out).end_delay(now);
+        self.notifier(out).send_buffered_events(now);
         let me = self.cx.table.me;
         let cause = Cause { by: Some(me), reason: Reason::OwnWord };
         let incarnation = self.incarnation();

@@ -6,8 +6,8 @@
 
 use std::collections::VecDeque;
 
+use super::Notifier;
 use super::archive::{MAX_BODIES, MAX_BURST_BODIES, MAX_BURST_BYTES, MAX_BYTES, OVERHEAD};
-use crate::engine::Engine;
 use crate::engine::output::{Output, Profile};
 use crate::error::EventError;
 use crate::event_envelope::{Body, Notice, Said, Stamp};
@@ -97,7 +97,7 @@ impl<B: Body> Backlog<B> {
     }
 }
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
     /// Takes room for a new event from the window. Returns false if the event has to wait, because
     /// there is no room or earlier events wait.
     pub(super) fn take_window(&mut self, now: Time, len: usize) -> bool {
@@ -120,12 +120,7 @@ impl<P: Profile> Engine<P> {
 
     /// Delivers an event to this node's user, and keeps it for a later window. Fails if too much
     /// waits. The clock does not advance, because other members must not learn of the event yet.
-    pub(super) fn add_to_backlog<O: Output<P>>(
-        &mut self,
-        id: u64,
-        body: P::Body,
-        out: &mut O,
-    ) -> Result<Stamp, EventError> {
+    pub(super) fn add_to_backlog(&mut self, id: u64, body: P::Body) -> Result<Stamp, EventError> {
         let backlog = &self.user_events.backlog;
         let waiting = backlog.count() + self.user_events.queue.len();
         if waiting >= MAX_BODIES || backlog.bytes + body.wire_len() > MAX_BYTES {
@@ -135,24 +130,24 @@ impl<P: Profile> Engine<P> {
         let stamp = Stamp { ltime: self.event_time_after(latest), id };
         self.user_events.backlog.bytes += body.wire_len();
         self.user_events.backlog.events.push_back((stamp, body.clone()));
-        self.publish_events(&[Notice { stamp, after: [].into(), said: Said::Whole(body) }], out);
+        self.publish_events(&[Notice { stamp, after: [].into(), said: Said::Whole(body) }]);
         Ok(stamp)
     }
 
     /// Gossips the events of the backlog for which the window has room.
-    pub(crate) fn send_backlog<O: Output<P>>(&mut self, now: Time, out: &mut O) {
+    pub(crate) fn send_backlog(&mut self, now: Time) {
         while let Some((_, body)) = self.user_events.backlog.events.front()
             && self.take_room(now, body.wire_len())
             && let Some((stamp, body)) = self.user_events.backlog.pop()
         {
-            self.send_delivered_event(now, stamp, body, out);
+            self.send_delivered_event(now, stamp, body);
         }
     }
 
     /// Gossips all events of the backlog, because this node leaves.
-    pub(crate) fn flush_backlog<O: Output<P>>(&mut self, now: Time, out: &mut O) {
+    pub(crate) fn flush_backlog(&mut self, now: Time) {
         while let Some((stamp, body)) = self.user_events.backlog.pop() {
-            self.send_delivered_event(now, stamp, body, out);
+            self.send_delivered_event(now, stamp, body);
         }
     }
 }

@@ -3,8 +3,8 @@
 //! While both updates and events wait, updates fill at most three quarters of a datagram.
 //! A `Notice` is an event, and a `Stamp` is its ID.
 
+use super::Notifier;
 use super::UserEvents;
-use crate::engine::Engine;
 use crate::engine::dissemination::broadcast_queue::{MOST_SENT, Priority, RECEIVED, Urgency};
 use crate::engine::dissemination::gossip_round::GATHER;
 use crate::engine::dissemination::piggyback::MISFITS;
@@ -228,7 +228,7 @@ impl<B: Body> UserEvents<B> {
     }
 }
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
     /// Returns the retransmit limit of events, in which each transmission counts as [`SENT`]. It is
     /// at least the limit of updates.
     fn event_retransmit_weight(&self) -> u32 {
@@ -255,13 +255,7 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Gossips an event that was just archived, unless this is a single-node cluster.
-    pub(super) fn queue_event<O: Output<P>>(
-        &mut self,
-        now: Time,
-        stamp: Stamp,
-        own: bool,
-        out: &mut O,
-    ) {
+    pub(super) fn queue_event(&mut self, now: Time, stamp: Stamp, own: bool) {
         if self.cx.table.others() == 0 {
             return;
         }
@@ -271,20 +265,20 @@ impl<P: Profile> Engine<P> {
             let rounds =
                 (self.event_retransmit_weight() / SENT).div_ceil(self.cx.config.fanout as u32);
             self.user_events.queue.early_rounds = rounds;
-            self.send_to_useful_relay(now, stamp, out);
+            self.send_to_useful_relay(now, stamp);
         }
-        self.arm_spread(now, out);
+        self.arm_spread(now);
     }
 
     /// Sends an own event to a relay that this node has lately needed, because its gossip may reach
     /// few members. Not so in a burst, whose many rounds reach the relay anyway.
-    fn send_to_useful_relay<O: Output<P>>(&mut self, now: Time, stamp: Stamp, out: &mut O) {
+    fn send_to_useful_relay(&mut self, now: Time, stamp: Stamp) {
         if self.user_events.queue.len() <= FEW
-            && let Some(relay) = self.useful_relay(now)
+            && let Some(relay) = self.detection.useful_relay(self.cx, now)
             && let Some(notice) = self.user_events.archive.notice(stamp)
         {
             let notice = gossip_form(notice, self.max_gossiped_len());
-            self.transmit_notices(Dest::Member(relay), NoticeMessage::Tell(&[notice]), out);
+            self.transmit_notices(Dest::Member(relay), NoticeMessage::Tell(&[notice]));
         }
     }
 
@@ -298,7 +292,7 @@ impl<P: Profile> Engine<P> {
 
     /// Sends the next events that fit into `room` bytes. Returns false if there were none. The
     /// events stay out of the queue until `requeue_taken` is called.
-    fn send_batch<O: Output<P>>(&mut self, to: Dest<P::Address>, room: usize, out: &mut O) -> bool {
+    fn send_batch(&mut self, to: Dest<P::Address>, room: usize) -> bool {
         let limit = self.event_retransmit_weight();
         let max_len = self.max_gossiped_len();
         let batch = self.user_events.next_batch(room, max_len, limit);
@@ -306,19 +300,14 @@ impl<P: Profile> Engine<P> {
             return false;
         }
         self.cx.stats.messages_sent += 1;
-        out.send_notices(&self.cx.table.profiles, to, NoticeMessage::Tell(batch));
+        self.out.send_notices(&self.cx.table.profiles, to, NoticeMessage::Tell(batch));
         true
     }
 
     /// Gossips the events that fit beside other messages into one datagram.
-    pub(crate) fn gossip_events<O: Output<P>>(
-        &mut self,
-        to: Dest<P::Address>,
-        room: usize,
-        out: &mut O,
-    ) {
+    pub(crate) fn gossip_events(&mut self, to: Dest<P::Address>, room: usize) {
         if self.user_events.has_waiting() {
-            self.send_batch(to, room, out);
+            self.send_batch(to, room);
             self.user_events.requeue_taken();
         }
     }
@@ -353,16 +342,16 @@ impl<P: Profile> Engine<P> {
 
     /// Sends queued events to the next `fanout` members, offers events to those that only streams
     /// reach, and arms the next round. Runs between two gossip rounds, while events are urgent.
-    fn event_gossip_round<O: Output<P>>(&mut self, now: Time, out: &mut O) {
+    fn event_gossip_round(&mut self, now: Time) {
         let targets = self.next_event_targets();
         let early_rounds = &mut self.user_events.queue.early_rounds;
         *early_rounds = early_rounds.saturating_sub(1);
         let room = self.room_beside(0).bytes;
         for &target in targets.iter() {
-            self.send_batches(target, room, out);
-            self.offer_events(now, target, out);
+            self.send_batches(target, room);
+            self.offer_events(now, target);
         }
-        self.arm_spread(now, out);
+        self.arm_spread(now);
     }
 
     /// Sends queued events to one member until none is left, in at most `MAX_DATAGRAMS` datagrams
@@ -370,9 +359,9 @@ impl<P: Profile> Engine<P> {
     ///
     /// Each datagram takes its events out of the queue, so that the next datagram has others. They
     /// return for the next member, unless they have reached the retransmit limit.
-    fn send_batches<O: Output<P>>(&mut self, target: MemberIdx, room: usize, out: &mut O) {
+    fn send_batches(&mut self, target: MemberIdx, room: usize) {
         for _ in 0..MAX_DATAGRAMS {
-            let sent = self.send_batch(Dest::Member(target), room, out);
+            let sent = self.send_batch(Dest::Member(target), room);
             if !sent {
                 break;
             }
@@ -381,29 +370,30 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Arms the next gossip round, and the next round of events if it is urgent.
-    fn arm_spread<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        self.arm_gossip(now, out);
+    fn arm_spread(&mut self, now: Time) {
+        let has_events = self.user_events.has_waiting();
+        self.gossiper().arm_gossip(now, has_events);
         let idle = !self.user_events.queue.is_urgent() || self.cx.table.others() == 0;
         let armed = self.cx.deadlines.deadline(Timer::Spread).is_some();
         if idle || armed || !self.cx.config.mechanisms.gossip_rounds {
             return;
         }
         let delay = self.cx.config.gossip_interval / GATHER;
-        self.cx.arm(Timer::Spread, now, delay, out);
+        self.cx.arm(Timer::Spread, now, delay, self.out);
     }
 
     /// Sends the events that have waited for a join or in the backlog, and runs a round of events.
-    pub(crate) fn spread_timed_out<O: Output<P>>(&mut self, now: Time, out: &mut O) {
+    pub(crate) fn spread_timed_out(&mut self, now: Time) {
         if !self.cx.deadlines.disarm(Timer::Spread) {
             return;
         }
         // After a seed's answer, this timer also ends the wait for the cluster's clock.
-        if self.join_attempts().is_none() {
-            self.send_buffered_events(now, out);
+        if self.membership.join.attempts().is_none() {
+            self.send_buffered_events(now);
         }
-        self.send_backlog(now, out);
+        self.send_backlog(now);
         if self.user_events.has_waiting() {
-            self.event_gossip_round(now, out);
+            self.event_gossip_round(now);
         }
     }
 }

@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
+use super::Notifier;
 use super::archive::{ArchivedEvent, MAX_BYTES};
 use super::fetch::LAST_REQUEST;
 use super::repair::ON_THE_WAY;
-use crate::engine::Engine;
-use crate::engine::output::Profile;
+use crate::engine::output::{Output, Profile};
 use crate::error::EventError;
 use crate::event_envelope::{Body, Notice};
 use crate::time::Time;
@@ -46,7 +46,7 @@ impl Retention {
     }
 }
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
     pub(super) fn retention(&self, now: Time) -> Retention {
         // In a single-node cluster, an interval of zero keeps no event for other members.
         let has_others = self.cx.table.others() > 0;

@@ -5,9 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::UserEvents;
 use super::archive::Archive;
-use crate::engine::Engine;
-use crate::engine::output::Profile;
 use crate::event_envelope::{Body, Stamp};
 use crate::time::Time;
 
@@ -47,13 +46,11 @@ fn is_spreading<B: Body>(
         .is_some_and(|it| it.queued.is_some() || fetch_end.is_some_and(|end| now < end))
 }
 
-impl<P: Profile> Engine<P> {
+impl<B: Body> UserEvents<B> {
     /// Returns true if an event of this node may not have reached any other member yet.
-    pub(crate) fn has_unspread_events(&self, now: Time) -> bool {
-        let events = &self.user_events;
-        let mut unspread = events.unspread.0.iter();
-        let has_spreading =
-            unspread.any(|(stamp, end)| is_spreading(now, &events.archive, *stamp, *end));
-        self.cx.table.others() > 0 && (has_spreading || events.backlog.count() > 0)
+    pub(crate) fn has_unspread(&self, now: Time) -> bool {
+        let mut unspread = self.unspread.0.iter();
+        unspread.any(|(stamp, end)| is_spreading(now, &self.archive, *stamp, *end))
+            || self.backlog.count() > 0
     }
 }
