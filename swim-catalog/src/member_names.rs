@@ -14,7 +14,7 @@ pub(crate) struct MemberNames {
 
 /// Returns a domain backwards, so that it is a prefix of the domains below it.
 fn reversed(domain: &str) -> Vec<u8> {
-    domain.bytes().rev().chain([b'.']).collect()
+    domain.bytes().rev().chain(*b".").collect()
 }
 
 impl MemberNames {

@@ -38,9 +38,10 @@ impl Extension for Counter {
     }
 
     fn on_frame(&mut self, _: &mut Context<'_>, _from: &MemberId, frame: &[u8]) {
-        for pair in frame.as_chunks::<8>().0.chunks_exact(2) {
-            let count = self.entries.entry(u64::from_le_bytes(pair[0])).or_default();
-            *count = u64::from_le_bytes(pair[1]).max(*count);
+        let (numbers, _) = frame.as_chunks::<8>();
+        for [run, received] in numbers.as_chunks().0 {
+            let count = self.entries.entry(u64::from_le_bytes(*run)).or_default();
+            *count = u64::from_le_bytes(*received).max(*count);
         }
     }
 

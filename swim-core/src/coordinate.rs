@@ -55,7 +55,7 @@ impl Coordinate {
     fn packed(position: [i32; 3], height: u32, error: u16) -> Self {
         let mut bytes = [0; Self::LEN];
         let (places, rest) = bytes.split_at_mut(9);
-        for (place, along) in places.chunks_exact_mut(3).zip(position) {
+        for (place, along) in places.as_chunks_mut::<3>().0.iter_mut().zip(position) {
             place.copy_from_slice(&along.clamp(-MOST, MOST).to_be_bytes()[1..]);
         }
         rest[..3].copy_from_slice(&height.min((1 << 24) - 1).to_be_bytes()[1..]);

@@ -77,7 +77,7 @@ impl FirstChoice {
             Choice::Wait(awaited) => {
                 let given = self.advertise.as_deref().and_then(advertised::literal);
                 let wants_loopback = given.is_some_and(|it| it.ip() == LOOPBACK);
-                self.awaited = Some(awaited).filter(|_| self.can_move && !wants_loopback);
+                self.awaited = (self.can_move && !wants_loopback).then_some(awaited);
                 (LOOPBACK, Rule::NothingElse)
             }
         };

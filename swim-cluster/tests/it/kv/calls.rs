@@ -272,7 +272,7 @@ async fn tireless_writer_delays_nobody() {
     let nodes = cluster(&Network::new(), 8).await;
     let (hog, mut events) = (nodes[1].kv(), nodes[0].events());
     let writing = tokio::spawn(async move {
-        for round in 0_u32.. {
+        for round in 0..u32::MAX {
             hog.set((round % 15).to_string(), vec![round as u8; 60_000]).await.unwrap();
             sleep(SECOND / 500).await;
         }

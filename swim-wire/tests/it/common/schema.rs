@@ -54,7 +54,7 @@ fn kind(message: &GossipMessage) -> Kind {
             Kind::Digest(v1::Digest { summary: Some(summary(digest)) })
         }
         GossipMessage::Delta { updates, wanted } => Kind::Delta(v1::Delta {
-            updates: Some(columns(updates)).filter(|_| !updates.is_empty()),
+            updates: (!updates.is_empty()).then(|| columns(updates)),
             wanted: wanted.clone(),
         }),
         GossipMessage::Notices { notices } => {
@@ -71,7 +71,7 @@ fn kind(message: &GossipMessage) -> Kind {
             from: from.0.clone(),
             above: *above,
             span: upto - above,
-            stamps: Some(columns_of(stamps)).filter(|_| !stamps.is_empty()),
+            stamps: (!stamps.is_empty()).then(|| columns_of(stamps)),
         }),
         GossipMessage::QueryAnswer { query, from, to, relay, payload, declined } => {
             Kind::QueryAnswer(v1::QueryAnswer {
