@@ -1,29 +1,28 @@
 //! Queries DNS servers: those of resolv.conf, or a configured one.
 
+pub(super) mod hosts_file;
 mod servers;
+mod system_conf;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::{IpAddr, SocketAddr};
-use std::pin::pin;
 use std::time::Duration;
 
-use hickory_resolver::lookup::Lookup;
-use hickory_resolver::net::NetError;
-use hickory_resolver::proto::op::Query;
+use hickory_resolver::TokioResolver;
+use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::rr::rdata::SRV;
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
-use hickory_resolver::{Hosts, TokioResolver};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::discovery::{FoundAddresses, LOOKUP_TIMEOUT, shuffle_if_many};
-use servers::{Servers, ask_in_order, is_denial, servers};
+use servers::{Servers, graver};
+use system_conf::Options;
 
-/// Timeout of all questions about a host, one for each search domain. It leaves time to read the
-/// hosts file.
+/// Timeout of all questions about a host, one for each search domain.
 const HOST_TIMEOUT: Duration = Duration::from_secs(8);
-/// Timeout of all questions about a host that the hosts file has.
+/// Timeout of all questions to a configured server about a host that the hosts file has.
 const LISTED_HOST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout of the other SRV targets after one has an address. A node that starts waits three
 /// seconds for its seeds.
@@ -39,7 +38,7 @@ pub(crate) async fn host(
     name: &str,
     port: u16,
 ) -> Result<Vec<SocketAddr>, String> {
-    let ips = host_ips(servers(server)?.resolvers, &parse_name(name)?).await?;
+    let ips = host_ips(server, Servers::new(server), &parse_name(name)?).await?;
     Ok(ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
 }
 
@@ -49,8 +48,9 @@ pub(crate) async fn service(
     server: Option<SocketAddr>,
     name: &str,
 ) -> Result<FoundAddresses, String> {
-    let mut servers = servers(server)?;
-    let found = service_records(&mut servers, &parse_name(name)?).await.map_err(describe)?;
+    let mut servers = Servers::new(server)?;
+    let ask = |resolver: TokioResolver, name: Name| async move { resolver.srv_lookup(name).await };
+    let found = servers.search(&parse_name(name)?, ask).await.map_err(describe)?;
     let mut targets: BTreeMap<u16, Vec<&SRV>> = BTreeMap::new();
     for record in found.answers() {
         if let RData::SRV(target) = &record.data
@@ -70,10 +70,9 @@ pub(crate) async fn service(
         let hasher = RandomState::new();
         targets.sort_by_key(|(place, target)| (*place, hasher.hash_one(target.priority)));
         for (place, (_, target)) in targets.into_iter().take(MAX_TARGETS).enumerate() {
-            let (resolvers, name, port) =
-                (servers.resolvers.clone(), target.target.clone(), target.port);
+            let (servers, name, port) = (servers.clone(), target.target.clone(), target.port);
             lookups.spawn(async move {
-                let ips = host_ips(resolvers, &name).await;
+                let ips = host_ips(server, Ok(servers), &name).await;
                 (priority, place, port, ips.map_err(|why| format!("{}: {why}", name.to_ascii())))
             });
         }
@@ -102,23 +101,6 @@ pub(crate) async fn service(
     Ok(FoundAddresses { priorities: addresses.into_values().map(in_order).collect(), failed })
 }
 
-/// Asks all servers for one name of the search list before the next name. The library would report
-/// only the last name's error, which hides a server that has failed.
-async fn service_records(servers: &mut Servers, name: &Name) -> Result<Lookup, NetError> {
-    let mut error = None;
-    for name in servers.candidates(name) {
-        let ask = |resolver: TokioResolver| {
-            let name = name.clone();
-            async move { resolver.srv_lookup(name).await }
-        };
-        match ask_in_order(&mut servers.resolvers, ask).await {
-            Ok(found) => return Ok(found),
-            Err(next) => error = error.filter(|known| !is_denial(known)).or(Some(next)),
-        }
-    }
-    Err(error.unwrap_or(NetError::Timeout))
-}
-
 /// Orders targets at random. A target comes first with a probability in proportion to its weight
 /// (RFC 2782).
 fn by_weight(targets: Vec<&SRV>) -> Vec<&SRV> {
@@ -134,46 +116,58 @@ fn by_weight(targets: Vec<&SRV>) -> Vec<&SRV> {
     keyed.into_iter().map(|(_, target)| target).collect()
 }
 
-/// Asks the DNS for a host, and then the hosts file.
-async fn host_ips(mut resolvers: Vec<TokioResolver>, name: &Name) -> Result<Vec<IpAddr>, String> {
-    let started = Instant::now();
-    let mut lookup = pin!(ask_in_order(&mut resolvers, |resolver| {
-        let name = name.clone();
-        async move { resolver.lookup_ip(name).await }
-    }));
-    let mut answer = timeout(LISTED_HOST_TIMEOUT, &mut lookup).await;
-    if let Ok(Ok(found)) = answer {
-        return Ok(found.iter().collect());
+/// Looks up a host. The hosts file comes before the system's servers, but after a `configured` one.
+async fn host_ips(
+    configured: Option<SocketAddr>,
+    servers: Result<Servers, String>,
+    name: &Name,
+) -> Result<Vec<IpAddr>, String> {
+    let listed = hosts_file::addresses(&name.to_ascii());
+    let lookup = async {
+        let mut servers = servers?;
+        let options = servers.options;
+        let ask = |resolver, name| address_records(resolver, name, options);
+        servers.search(name, ask).await.map_err(describe)
+    };
+    if listed.is_empty() {
+        timeout(HOST_TIMEOUT, lookup).await.unwrap_or_else(|_| Err(describe(NetError::Timeout)))
+    } else if configured.is_some()
+        && let Ok(Ok(found)) = timeout(LISTED_HOST_TIMEOUT, lookup).await
+    {
+        Ok(found)
+    } else {
+        Ok(listed)
     }
-    let listed = in_hosts_file(name);
-    if !listed.is_empty() {
-        return Ok(listed);
+}
+
+/// Asks one server for both kinds of addresses. The library's `lookup_ip` would report the lack of
+/// one kind although the question about the other has failed.
+async fn address_records(
+    resolver: TokioResolver,
+    name: Name,
+    options: Options,
+) -> Result<Vec<IpAddr>, NetError> {
+    let (ipv4, ipv6) =
+        (resolver.lookup(name.clone(), RecordType::A), resolver.lookup(name, RecordType::AAAA));
+    let answers = if options.no_aaaa {
+        vec![ipv4.await]
+    } else if options.single_request {
+        vec![ipv6.await, ipv4.await]
+    } else {
+        <[_; 2]>::from(tokio::join!(ipv6, ipv4)).into()
+    };
+    let records = answers.iter().flatten().flat_map(|lookup| lookup.answers());
+    let ips = Vec::from_iter(records.filter_map(|record| record.data.ip_addr()));
+    if !ips.is_empty() {
+        return Ok(ips);
     }
-    if answer.is_err() {
-        answer = timeout_at(started + HOST_TIMEOUT, lookup).await;
-    }
-    match answer {
-        Ok(Ok(found)) => Ok(found.iter().collect()),
-        Ok(Err(error)) => Err(describe(error)),
-        Err(_) => Err(describe(NetError::Timeout)),
-    }
+    let errors = answers.into_iter().filter_map(Result::err);
+    Err(errors.reduce(graver).unwrap_or_else(|| "the answer has no address".into()))
 }
 
 /// Parses the name of a host or service. Unlike other parsers, this one accepts `_` everywhere.
-pub(crate) fn parse_name(text: &str) -> Result<Name, String> {
+fn parse_name(text: &str) -> Result<Name, String> {
     Name::from_ascii(text).map_err(|error| describe(error.into()))
-}
-
-/// Returns the addresses of a host in the hosts file, also if the name has a final dot.
-pub(crate) fn in_hosts_file(name: &Name) -> Vec<IpAddr> {
-    let Ok(hosts) = Hosts::from_system() else { return Vec::new() };
-    let mut found = Vec::new();
-    for kind in [RecordType::A, RecordType::AAAA] {
-        if let Some(lookup) = hosts.lookup_static_host(&Query::query(name.clone(), kind)) {
-            found.extend(lookup.answers().iter().filter_map(|record| record.data.ip_addr()));
-        }
-    }
-    found
 }
 
 /// Describes an error in one line. Its text can have parts of an answer.
@@ -186,6 +180,7 @@ fn describe(error: NetError) -> String {
     }
     match error {
         NetError::Timeout => "the DNS server does not answer".to_owned(),
+        NetError::Dns(DnsError::ResponseCode(code)) => format!("the DNS server answers: {code}"),
         other => other.to_string().escape_debug().to_string(),
     }
 }

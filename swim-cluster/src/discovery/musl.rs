@@ -15,19 +15,13 @@ pub fn is_replaced(host: &str) -> bool {
 }
 
 /// Reads the hosts file, and then asks the servers of resolv.conf in their order.
-#[cfg(all(target_env = "musl", feature = "dns"))]
+#[cfg(feature = "dns")]
 pub async fn look_up(host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
-    use super::dns;
-
-    let listed = dns::in_hosts_file(&dns::parse_name(host)?);
-    if listed.is_empty() {
-        return dns::host(None, host, port).await;
-    }
-    Ok(listed.into_iter().map(|ip| (ip, port).into()).collect())
+    super::dns::host(None, host, port).await
 }
 
 /// Fails, because no resolver is [replaced](is_replaced).
-#[cfg(not(all(target_env = "musl", feature = "dns")))]
+#[cfg(not(feature = "dns"))]
 pub async fn look_up(_host: &str, _port: u16) -> Result<Vec<SocketAddr>, String> {
     Err("this program uses the system's resolver".to_owned())
 }

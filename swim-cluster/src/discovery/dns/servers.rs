@@ -1,14 +1,14 @@
 //! The DNS servers of resolv.conf, or a configured one, and the order in which they are asked.
 //!
 //! A later server may be a fallback that does not know the names of the first one. The library
-//! would ask several at once, so each server has a resolver of its own.
+//! would ask several at once, so each server has a resolver of its own. Those resolvers get only
+//! absolute names, because the library reports only the error of the last search domain.
 
-use std::net::SocketAddr;
+use std::io;
+use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use hickory_resolver::config::{
-    ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
-};
+use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::rr::Name;
@@ -16,83 +16,142 @@ use hickory_resolver::{Resolver, TokioResolver};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
+use super::system_conf::{Options, SystemConf};
 use crate::discovery::LOOKUP_TIMEOUT;
 
-/// Timeout of one question. Each is sent twice.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longest wait for one answer, as in glibc. The library sends a question three times meanwhile.
+const MAX_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Silence of a server after which the next one is asked too. A node that starts waits three
 /// seconds for its seeds.
 const NEXT_SERVER_DELAY: Duration = Duration::from_secs(1);
 
 /// The servers for one lookup, and the rules for short names.
+#[derive(Clone)]
 pub(super) struct Servers {
-    pub(super) resolvers: Vec<TokioResolver>,
+    resolvers: Vec<TokioResolver>,
     domains: Vec<Name>,
-    ndots: usize,
+    pub(super) options: Options,
 }
 
 impl Servers {
+    /// Reads resolv.conf each time, so that changes apply at once. Fails if no server is usable.
+    pub(super) fn new(configured: Option<SocketAddr>) -> Result<Self, String> {
+        let SystemConf { mut servers, domains, mut options } = SystemConf::read();
+        if let Some(server) = configured {
+            // The search domains hold for every server, unlike the options. With the `ndots` of
+            // Kubernetes, most names would be tried in every search domain first.
+            (servers, options) = (vec![Ok(server)], Options::default());
+        }
+        let (mut resolvers, mut error) = (Vec::new(), "the system has no DNS server".to_owned());
+        for server in servers {
+            match server.and_then(|address| resolver(address, &options)) {
+                Ok(resolver) => resolvers.push(resolver),
+                Err(why) => error = why,
+            }
+        }
+        if resolvers.is_empty() { Err(error) } else { Ok(Self { resolvers, domains, options }) }
+    }
+
+    /// Asks all servers for one name of the search list before the next name, and returns the first
+    /// records or else the [gravest](graver) error.
+    pub(super) async fn search<T, F>(
+        &mut self,
+        name: &Name,
+        ask: impl Fn(TokioResolver, Name) -> F,
+    ) -> Result<T, NetError>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, NetError>> + Send + 'static,
+    {
+        let (mut errors, mut has_silent_domain) = (Vec::new(), false);
+        for candidate in self.candidates(name) {
+            // As in glibc, a later domain does not stand in for one that gets no answer.
+            let has_domain = candidate.num_labels() > name.num_labels();
+            if has_domain && has_silent_domain {
+                continue;
+            }
+            match ask_in_order(&mut self.resolvers, |it| ask(it, candidate.clone())).await {
+                Ok(found) => return Ok(found),
+                Err(error) => {
+                    has_silent_domain |= has_domain && matches!(error, NetError::Timeout);
+                    errors.push(error);
+                }
+            }
+        }
+        Err(errors.into_iter().reduce(graver).unwrap_or_else(|| "the name is too long".into()))
+    }
+
     /// Returns the absolute names for which `name` may stand, in the order of resolv.conf(5).
-    pub(super) fn candidates(&self, name: &Name) -> Vec<Name> {
-        let domains = self.domains.iter().filter(|_| !name.is_fqdn());
-        let mut names =
-            Vec::from_iter(domains.filter_map(|it| name.clone().append_domain(it).ok()));
+    fn candidates(&self, name: &Name) -> Vec<Name> {
         let mut plain = name.clone();
         plain.set_fqdn(true);
-        let place = if usize::from(name.num_labels()) > self.ndots { 0 } else { names.len() };
-        names.insert(place, plain);
-        names.dedup();
+        if name.is_fqdn() || name.is_localhost() || self.domains.is_empty() {
+            return vec![plain];
+        }
+        let dots = usize::from(name.num_labels()).saturating_sub(1);
+        let first = (dots >= self.options.ndots).then(|| plain.clone());
+        let last = (dots > 0 || !self.options.no_tld_query).then_some(plain);
+        let completed = self.domains.iter().filter_map(|it| name.clone().append_domain(it).ok());
+        let mut names = Vec::new();
+        for candidate in first.into_iter().chain(completed).chain(last) {
+            if !names.contains(&candidate) {
+                names.push(candidate);
+            }
+        }
         names
     }
 }
 
-/// Reads resolv.conf each time, so that changes apply at once.
-pub(super) fn servers(server: Option<SocketAddr>) -> Result<Servers, String> {
-    let system = read_system_conf();
-    let (config, mut options) = match server {
-        Some(SocketAddr::V6(server)) if server.ip().is_unicast_link_local() => {
-            return Err(format!(
-                "a DNS server at a link-local address, {server}, is not supported"
-            ));
-        }
-        Some(server) => {
-            let mut connections = [ConnectionConfig::udp(), ConnectionConfig::tcp()];
-            connections.iter_mut().for_each(|connection| connection.port = server.port());
-            // The search domains hold for every server, unlike the options. With the `ndots` of
-            // Kubernetes, most names would be tried in every search domain first.
-            let (mut config, _) = system.unwrap_or_default();
-            let mut options = ResolverOpts::default();
-            config.name_servers =
-                vec![NameServerConfig::new(server.ip(), true, connections.into())];
-            // `host_ips` reads the hosts file after the server's answer.
-            options.use_hosts_file = ResolveHosts::Never;
-            (config, options)
-        }
-        None => system.map_err(|error| format!("resolv.conf: {error}"))?,
-    };
-    options.cache_size = 0;
-    options.timeout = options.timeout.min(ANSWER_TIMEOUT);
-    // This is the number of retries.
-    options.attempts = options.attempts.min(1);
-    let resolver = |server: &NameServerConfig| {
-        let mut config = config.clone();
-        config.name_servers = vec![server.clone()];
-        let mut builder = Resolver::builder_with_config(config, TokioRuntimeProvider::default());
-        *builder.options_mut() = options.clone();
-        builder.build().map_err(|error| error.to_string())
-    };
-    Ok(Servers {
-        resolvers: config.name_servers.iter().map(resolver).collect::<Result<_, _>>()?,
-        domains: config.search().iter().chain(config.domain()).cloned().collect(),
-        ndots: options.ndots,
-    })
+/// Returns a resolver that asks only this server, and has no cache and no hosts file.
+fn resolver(server: SocketAddr, options: &Options) -> Result<TokioResolver, String> {
+    let unusable = |why: &dyn std::fmt::Display| format!("the DNS server {server}: {why}");
+    let source = link_local_source(server).map_err(|error| unusable(&error))?;
+    let mut connections = vec![ConnectionConfig::tcp()];
+    if !options.use_vc {
+        connections.insert(0, ConnectionConfig::udp());
+    }
+    for connection in &mut connections {
+        (connection.port, connection.bind_addr) = (server.port(), source);
+    }
+    let servers = vec![NameServerConfig::new(server.ip(), true, connections)];
+    let config = ResolverConfig::from_parts(None, Vec::new(), servers);
+    let mut builder = Resolver::builder_with_config(config, TokioRuntimeProvider::default());
+    let set = builder.options_mut();
+    set.use_hosts_file = ResolveHosts::Never;
+    set.cache_size = 0;
+    set.timeout = options.timeout.min(MAX_ANSWER_TIMEOUT);
+    // This is the number of retries after that timeout.
+    set.attempts = 0;
+    set.edns0 = options.edns0;
+    // The library would drop the interface of the source when it chooses a port.
+    set.os_port_selection = source.is_some();
+    builder.build().map_err(|error| unusable(&error))
+}
+
+/// Returns this host's address on the link of a link-local server. The library drops the interface
+/// of a server, but a socket that is bound to this address sends only on that link.
+fn link_local_source(server: SocketAddr) -> io::Result<Option<SocketAddr>> {
+    if !matches!(server, SocketAddr::V6(server) if server.ip().is_unicast_link_local()) {
+        return Ok(None);
+    }
+    let socket = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0))?;
+    socket.connect(server)?;
+    let mut source = socket.local_addr()?;
+    source.set_port(0);
+    Ok(Some(source))
+}
+
+/// Returns the error to report of two. A denial says nothing about the question that has failed.
+pub(super) fn graver(first: NetError, second: NetError) -> NetError {
+    let rank = |it: &NetError| (!it.is_no_records_found(), !is_denial(it), !it.is_nx_domain());
+    if rank(&second) > rank(&first) { second } else { first }
 }
 
 /// Returns the first answer to one question. A server is asked only if those before it fail or are
 /// silent. "No such name" is an answer, but an earlier server may still override it.
 ///
 /// Silent servers move to the end, so that the next question does not wait for them again.
-pub(super) async fn ask_in_order<S: Clone, T, F>(
+async fn ask_in_order<S: Clone, T, F>(
     servers: &mut Vec<S>,
     ask: impl Fn(S) -> F,
 ) -> Result<T, NetError>
@@ -134,36 +193,9 @@ where
 
 /// Returns whether a server says that there is no such name or record. A server that does not
 /// recurse sends an empty answer without the zone's SOA record.
-pub(super) fn is_denial(error: &NetError) -> bool {
+fn is_denial(error: &NetError) -> bool {
     error.is_nx_domain()
         || matches!(error, NetError::Dns(DnsError::NoRecordsFound(none)) if none.soa.is_some())
-}
-
-#[cfg(not(target_os = "linux"))]
-fn read_system_conf() -> Result<(ResolverConfig, ResolverOpts), impl std::fmt::Display> {
-    hickory_resolver::system_conf::read_system_conf()
-}
-
-#[cfg(target_os = "linux")]
-fn read_system_conf() -> Result<(ResolverConfig, ResolverOpts), NetError> {
-    match std::fs::read("/etc/resolv.conf") {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => parse_conf(b""),
-        read => parse_conf(&read?),
-    }
-}
-
-/// Adds what the library lacks of resolv.conf(5): the option `use-vc`, and the local server as the
-/// default.
-#[cfg(target_os = "linux")]
-fn parse_conf(text: &[u8]) -> Result<(ResolverConfig, ResolverOpts), NetError> {
-    use hickory_resolver::system_conf::parse_resolv_conf;
-    let (mut config, options) = parse_resolv_conf(text)
-        .or_else(|_| parse_resolv_conf([text, b"\nnameserver 127.0.0.1"].concat()))?;
-    let needs_tcp = resolv_conf::Config::parse_with_errors(text).0.use_vc;
-    for server in config.name_servers.iter_mut().filter(|_| needs_tcp) {
-        server.connections = vec![ConnectionConfig::tcp()];
-    }
-    Ok((config, options))
 }
 
 #[cfg(test)]
@@ -216,36 +248,42 @@ mod tests {
     #[test]
     fn short_name_tries_the_search_domains_first() {
         let name = |text| Name::from_ascii(text).unwrap();
-        let servers = Servers { resolvers: Vec::new(), domains: vec![name("lan")], ndots: 2 };
-        for (given, expected) in
-            [("a.b", "a.b.lan. a.b."), ("a.b.c", "a.b.c. a.b.c.lan."), ("a.b.", "a.b.")]
-        {
+        for (domains, no_tld_query, given, expected) in [
+            ("lan", false, "a.b", "a.b.lan. a.b."),
+            ("lan", false, "a.b.c", "a.b.c. a.b.c.lan."),
+            ("lan", false, "a.b.", "a.b."),
+            ("lan", false, "localhost", "localhost."),
+            ("lan . wan lan", false, "a", "a.lan. a. a.wan."),
+            ("lan", true, "a", "a.lan."),
+            ("lan", true, "a.b", "a.b.lan. a.b."),
+        ] {
+            let servers = Servers {
+                resolvers: Vec::new(),
+                domains: domains.split(' ').map(name).collect(),
+                options: Options { ndots: 2, no_tld_query, ..Options::default() },
+            };
             let names = Vec::from_iter(servers.candidates(&name(given)).iter().map(Name::to_ascii));
             assert_eq!(names.join(" "), expected);
         }
     }
 
-    #[test]
-    #[cfg(target_os = "linux")]
-    fn name_server_defaults_to_the_local_host() {
-        for (text, server) in
-            [("search a.test", "127.0.0.1"), ("search a.test\nnameserver ::1", "::1")]
-        {
-            let (config, _) = parse_conf(text.as_bytes()).unwrap();
-            let servers: Vec<_> = config.name_servers.iter().map(|it| it.ip.to_string()).collect();
-            assert_eq!(servers, [server]);
-            assert_eq!(config.search().len(), 1);
-        }
-    }
-
-    #[test]
-    #[cfg(target_os = "linux")]
-    fn option_use_vc_leaves_only_tcp() {
-        for (text, count) in [("options ndots:2 use-vc", 1), ("# options use-vc", 2), ("", 2)] {
-            let (config, _) = parse_conf(text.as_bytes()).unwrap();
-            let connections = &config.name_servers[0].connections;
-            assert_eq!(connections.len(), count, "{text}");
-            assert_eq!(connections[count - 1].protocol, ConnectionConfig::tcp().protocol);
+    #[tokio::test(start_paused = true)]
+    async fn failed_domain_is_not_reported_as_denial() {
+        let name = |text| Name::from_ascii(text).unwrap();
+        let failure = NetError::from(DnsError::ResponseCode(ResponseCode::ServFail));
+        for (error, expected) in [(failure, "a.x. a.y. a."), (NetError::Timeout, "a.x. a.")] {
+            let (options, asked) = (Options::default(), std::cell::RefCell::new(Vec::new()));
+            let resolvers = vec![resolver(([127, 0, 0, 1], 1).into(), &options).unwrap()];
+            let mut servers = Servers { resolvers, domains: vec![name("x"), name("y")], options };
+            let ask = |_, candidate: Name| {
+                asked.borrow_mut().push(candidate.to_ascii());
+                let denial = NoRecords::new(Query::new(), ResponseCode::NXDomain).into();
+                let is_first = candidate == name("a.x.");
+                std::future::ready(Err::<(), _>(if is_first { error.clone() } else { denial }))
+            };
+            let reported = servers.search(&name("a"), ask).await.unwrap_err();
+            assert_eq!(reported.to_string(), error.to_string());
+            assert_eq!(asked.borrow().join(" "), expected);
         }
     }
 }

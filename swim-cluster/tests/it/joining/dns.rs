@@ -23,7 +23,7 @@ async fn alive(agent: &Node, count: usize) {
     tokio::time::timeout(TIMEOUT, wanted).await.expect("all members in time").expect("running");
 }
 
-/// Repeats some work until it takes less time than two queries without an answer. On a busy
+/// Repeats some work until it takes less time than a query without an answer. On a busy
 /// machine, one attempt may be slow.
 async fn until_quick(work: impl AsyncFn()) {
     let first = Instant::now();
@@ -187,6 +187,38 @@ async fn search_domain_completes_short_names() {
 }
 
 #[tokio::test]
+async fn failure_of_a_search_domain_is_reported() {
+    if enter_own_files() {
+        let dns = Dns::start();
+        dns.fail_ipv4("db.lab.test.");
+        let node = agent("a", &dns).spawn().await.unwrap();
+        let why = node.join(vec!["db:7946".to_owned()]).await.unwrap_err().to_string();
+        assert!(why.contains("the DNS server answers: Server Failure"), "{why}");
+    }
+}
+
+#[tokio::test]
+async fn link_local_server_is_asked_on_its_link() {
+    let folder = tempfile::tempdir().expect("a folder");
+    std::fs::write(folder.path().join("resolv.conf"), "nameserver fe80::1%br-lan.7\n").unwrap();
+    // Without the interface, the question would take the first link.
+    let setup = "mount --bind resolv.conf /etc/resolv.conf && ip link set lo up && \
+        ip link add first type veth peer name br-lan.7 && \
+        ip addr add fe80::2/64 dev first nodad && ip addr add fe80::1/64 dev br-lan.7 nodad && \
+        ip link set first up && ip link set br-lan.7 up";
+    if !namespace::enter("-mn", folder.path(), setup) {
+        return;
+    }
+    let dns = Dns::start_at("[::]:53");
+    let builder = |name: &str| Node::builder().name(name).bind(([127, 0, 0, 1], 0).into());
+    let first = builder("a").spawn().await.unwrap();
+    dns.hosts("a.test.", ips(&["127.0.0.1"]));
+    dns.services("swim.test.", vec![(1, "a.test.", first.local_addr().port())]);
+    let other = builder("b").spawn().await.unwrap();
+    assert_eq!(other.join(vec!["srv:swim.test.".to_owned()]).await, Ok(1));
+}
+
+#[tokio::test]
 async fn dns_server_precedes_hosts_file() {
     if enter_own_files() {
         let dns = Dns::start();
@@ -279,7 +311,7 @@ async fn silent_dns_server_does_not_prevent_start() {
 }
 
 /// Returns seeds whose names the server does not answer for. One after another, each lookup would
-/// take four seconds.
+/// take five seconds.
 fn dead(count: usize) -> Vec<String> {
     (0..count).map(|number| format!("dead-{number}.test:7946")).collect()
 }

@@ -19,6 +19,7 @@ struct Zone {
     records: HashMap<(Name, RecordType), Vec<RData>>,
     silent: bool,
     silent_hosts: Vec<Name>,
+    failing: Vec<(Name, RecordType)>,
     asked: Vec<Name>,
 }
 
@@ -30,7 +31,11 @@ pub(crate) struct Dns {
 
 impl Dns {
     pub(crate) fn start() -> Self {
-        let socket = UdpSocket::bind("127.0.0.1:0").expect("a free port");
+        Self::start_at("127.0.0.1:0")
+    }
+
+    pub(crate) fn start_at(address: &str) -> Self {
+        let socket = UdpSocket::bind(address).expect("a free port");
         let address = socket.local_addr().expect("it is bound");
         let zone = Arc::new(Mutex::new(Zone::default()));
         let served = Arc::clone(&zone);
@@ -68,6 +73,12 @@ impl Dns {
     pub(crate) fn silence_host(&self, name: &str) {
         let name = Name::from_str(name).expect("a name");
         self.zone.lock().expect("no panic").silent_hosts.push(name);
+    }
+
+    /// Answers SERVFAIL to the queries for the IPv4 addresses of a host.
+    pub(crate) fn fail_ipv4(&self, name: &str) {
+        let name = Name::from_str(name).expect("a name");
+        self.zone.lock().expect("no panic").failing.push((name, RecordType::A));
     }
 
     /// Returns the number of queries so far.
@@ -114,6 +125,9 @@ fn answer(question: &Message, zone: &Zone) -> Message {
             answer.metadata.response_code = ResponseCode::NXDomain;
         }
         let key = (query.name().clone(), query.query_type());
+        if zone.failing.contains(&key) {
+            answer.metadata.response_code = ResponseCode::ServFail;
+        }
         for data in zone.records.get(&key).into_iter().flatten() {
             // A TTL of one day reveals an agent that caches answers.
             answer.add_answer(Record::from_rdata(query.name().clone(), 86_400, data.clone()));
