@@ -1,6 +1,7 @@
 //! The HTTP client that commands use to reach a running agent.
 
 pub(crate) mod address;
+pub mod agent_view;
 mod exchange;
 #[cfg(unix)]
 mod socket;
