@@ -55,6 +55,11 @@ impl Folders {
         (matches!(self, Self::Unit) && directory.is_dir()).then_some(directory)
     }
 
+    /// Returns all paths from which the agent reads its configuration.
+    pub(super) fn all_config(&self) -> impl Iterator<Item = PathBuf> {
+        [self.config()].into_iter().chain(self.further_config())
+    }
+
     pub(super) fn keyring(&self) -> PathBuf {
         match self {
             Self::Unit => Path::new(UNIT_STATE).join("keyring"),

@@ -4,8 +4,8 @@
 //! first, so that the next run completes an interrupted one.
 
 use std::fs::File;
-use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
-use std::net::{IpAddr, SocketAddr};
+use std::io::{self, IsTerminal as _, Read as _};
+use std::net::IpAddr;
 use std::path::{self, Path, PathBuf};
 
 use clap::{ArgGroup, ValueHint};
@@ -14,10 +14,12 @@ use swim_cli::output::{self, printable, secrets};
 use swim_cluster::internal::file::{self, Readers};
 use swim_cluster::keys::{Algorithm, Key, Keyring, Keys, Zeroizing};
 
-use crate::settings::{Bind, Declared, values};
+use crate::settings::{Bind, Declared, Flags, values};
 use crate::setup::config_file::{self, Author, line};
 use crate::setup::folders::{self, Folders, cannot_write};
 use crate::setup::invitation::{self, Invitation};
+use crate::setup::own_seed::OwnSeed;
+use crate::setup::{paste, running_agent};
 
 const FILES: &str = "For root with the systemd unit, the files are /etc/swim/swim.toml and \
     /var/lib/swim/keyring. Otherwise both are in $XDG_CONFIG_HOME/swim or ~/.config/swim. A \
@@ -99,7 +101,12 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         )));
     }
 
-    let request = Request { args, invitation: invitation.as_ref(), old_keys: old_keys.as_ref() };
+    let request = Request {
+        args,
+        folders: &folders,
+        invitation: invitation.as_ref(),
+        old_keys: old_keys.as_ref(),
+    };
     let Lines { missing, conflicting } = request.compare(&declared, &keyring, keeps_config)?;
     if !conflicting.is_empty() || keeps_config && !missing.is_empty() {
         let lines = [conflicting, if keeps_config { missing } else { Vec::new() }].concat();
@@ -155,6 +162,7 @@ fn inherit(args: &Args, config: &Path, declared: &mut Declared) -> Result<Vec<St
 /// The input of a run.
 struct Request<'a> {
     args: &'a Args,
+    folders: &'a Folders,
     invitation: Option<&'a Invitation>,
     old_keys: Option<&'a Keyring>,
 }
@@ -197,20 +205,7 @@ impl Request<'_> {
         }
 
         let declared_seeds = declared.join.as_deref().unwrap_or_default();
-        let mut seeds = declared_seeds;
-        if !join.is_empty() {
-            seeds = join;
-        } else if let Some(invitation) = self.invitation {
-            // The first host has no seeds, and may get an invitation like all others.
-            let is_first_host = keeps_config
-                && declared
-                    .bind
-                    .as_ref()
-                    .is_some_and(|it| self.has_invited_key() || self.is_seed(it));
-            if seeds.is_empty() && !is_first_host {
-                seeds = &invitation.seeds;
-            }
-        }
+        let seeds = self.seeds(declared, keeps_config)?;
         if seeds != declared_seeds {
             lines.require(declared.join.as_deref().as_ref(), &seeds, line("join", seeds));
         }
@@ -237,14 +232,54 @@ impl Request<'_> {
         both.is_some_and(|(invitation, old)| old.get(invitation.keys.primary().id()).is_some())
     }
 
-    /// Returns whether this host has keys, and the invitation names it as a seed.
-    fn is_seed(&self, bind: &Bind) -> bool {
-        let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-        let is_own = |seed: SocketAddr| {
-            seed.port() == bind.port() && interfaces.iter().any(|it| it.ip() == seed.ip())
-        };
-        let mut seeds = self.invitation.into_iter().flat_map(|it| &it.seeds);
-        self.old_keys.is_some() && seeds.any(|seed| seed.parse().is_ok_and(is_own))
+    /// Returns the seeds that the agent is to have. Only the host that has started the cluster may
+    /// do without a seed on another host, because any other would start a second cluster.
+    fn seeds<'s>(
+        &'s self,
+        declared: &'s Declared,
+        keeps_config: bool,
+    ) -> Result<&'s [String], Failure> {
+        let declared_seeds = declared.join.as_deref().unwrap_or_default();
+        let mut seeds = if self.args.join.is_empty() { declared_seeds } else { &self.args.join };
+        let Some(invitation) = self.invitation else { return Ok(seeds) };
+        let bind = self.args.bind.as_ref().map(|(_, bind)| bind).or(declared.bind.as_ref());
+        let own = OwnSeed { bind, advertise: declared.advertise.as_deref() };
+        let is_set_up = keeps_config && self.old_keys.is_some();
+
+        // The first host has no seeds, and may get an invitation like all others.
+        if seeds.is_empty() && is_set_up && declared.bind.is_some() {
+            if own.is_any(&invitation.seeds) || self.has_invited_key() && self.runs_with_members() {
+                return Ok(seeds);
+            }
+            if self.has_invited_key() {
+                return Err(Failure::Usage(format!(
+                    "{} has no `join`, so it starts a cluster, and the invitation does not name \
+                     this host: if hosts share that folder, give each its own with --dir; \
+                     otherwise add --replace",
+                    self.folders.config().display()
+                )));
+            }
+        }
+        if seeds.is_empty() {
+            seeds = &invitation.seeds;
+        }
+        let has_these_seeds = self.old_keys.is_some() && seeds == declared_seeds;
+        if !has_these_seeds && own.is_each(seeds) {
+            return Err(Failure::Usage(format!(
+                "the only seed is this host itself ({}), so it would start a second cluster: name \
+                 another member with --join; or, if the first host has that address too, repeat \
+                 its `swim init` with --bind NETWORK --replace, restart it, and invite again",
+                printable(&seeds.join(", "))
+            )));
+        }
+        Ok(seeds)
+    }
+
+    /// Returns whether an agent runs with the existing files, and knows another member.
+    fn runs_with_members(&self) -> bool {
+        let mut flags = Flags::default();
+        flags.set_all("config", self.folders.all_config().map(Into::into).collect());
+        running_agent::find(&flags).is_ok_and(|agent| agent.is_some_and(|it| it.members.len() > 1))
     }
 
     /// Warns of the parts of the invitation that are not used. They may be older or newer than the
@@ -318,8 +353,7 @@ fn read_invitation(path: &Path) -> Result<Invitation, Failure> {
     let read = if path != Path::new("-") {
         File::open(path).and_then(|file| file.take(limit).read_to_end(&mut input))
     } else if io::stdin().is_terminal() {
-        print_stderr("Paste the invitation, and press Enter:");
-        io::stdin().lock().take(limit).read_until(b'\n', &mut input)
+        paste::read(&mut input).map(|()| input.len())
     } else {
         io::stdin().take(limit).read_to_end(&mut input)
     };

@@ -104,13 +104,13 @@ fn ends_with_checksum(text: &str) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
     const KEYS: &str = "chacha20-poly1305:AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=\n\
                         aes-256-gcm://79/Pv6+fj39vX08/Lx8O/u7ezr6uno5+bl5OPi4eA=";
     /// Provisioning tools store invitations, so later releases must read this one.
-    const LINE: &str = "\
+    pub(in crate::setup) const LINE: &str = "\
         swim-invitation:1:eyJjbHVzdGVyIjoicHLDvGZ1bmcgXCIxXCIiLCJrZXlzIjpbImNoYWNoYTIwLXBvbHkxMz\
         A1OkFBRUNBd1FGQmdjSUNRb0xEQTBPRHhBUkVoTVVGUllYR0JrYUd4d2RIaDg9IiwiYWVzLTI1Ni1nY206Ly83OS\
         9QdjYrZmozOXZYMDgvTHg4Ty91N2V6cjZ1bm81K2JsNU9QaTRlQT0iXSwic2VlZHMiOlsiW2ZkMDA6OjFdOjc5ND\

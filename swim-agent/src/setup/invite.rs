@@ -1,20 +1,30 @@
 //! `swim invite`: prints the invitation to this host's cluster.
 //!
-//! It reads the agent's files and asks no agent, so the right to read the keyring is the only way
-//! to a key.
+//! The keys come from the agent's files, so the right to read the keyring is the only way to a key.
+//! A running agent adds only addresses, with which the invitation outlasts any one host.
 
 use std::net::SocketAddr;
 
+use swim_admin::routes::members::MemberBody;
+use swim_cli::client::agent_view::AgentView;
 use swim_cli::output;
 use swim_cli::output::failure::{Failure, cannot, print_stderr};
 
-use crate::settings::{self, Flags, Loaded, Rejected, Scope, Sealing, Settings, Severity};
+use crate::settings::{self, Flags, Loaded, Rejected, Scope, Sealing, Settings, Severity, values};
 use crate::setup::folders::{self, Folders};
 use crate::setup::invitation::{self, Invitation};
+use crate::setup::running_agent;
 
 const NOTES: &str = "The invitation contains the cluster's key, so keep it secret. Its seeds are \
-    those of `join`, or else the address of this host. By default, the command reads the files of \
-    `swim init`. The flags and variables of `swim agent` apply too.";
+    those of `join`, this host, and three other live members. Without a running agent, they are \
+    those of `join`, or else this host. By default, the command reads the files of `swim init`. \
+    The flags and variables of `swim agent` apply too.";
+
+/// Number of live members that an invitation names besides this host.
+const OTHER_MEMBERS: usize = 3;
+/// Most IP addresses of `join` that are passed on beside live members. Each invited host keeps all
+/// seeds of its invitation, so the list would grow with each host that invites the next.
+const MAX_PASSED_ON: usize = 8;
 
 /// Print a secret line with which `swim init` lets another host join this cluster.
 #[derive(clap::Args)]
@@ -41,6 +51,7 @@ fn hide_irrelevant(flag: clap::Arg) -> clap::Arg {
 }
 
 pub(crate) fn run(Args { flags }: Args) -> Result<(), Failure> {
+    let has_given_seeds = flags.get("join").next().is_some();
     let flags = with_usual_config(flags.with_environment())?;
     let Loaded { settings, tls, .. } =
         settings::load(&flags, Scope::Only(is_relevant)).map_err(unreadable)?;
@@ -55,7 +66,8 @@ pub(crate) fn run(Args { flags }: Args) -> Result<(), Failure> {
         print_stderr("warning: this agent sends plaintext, so the other host needs `sealing` too");
     }
     let (cluster, keys) = (settings.cluster.clone(), keyring.0.ring().clone());
-    let line = Invitation { cluster, keys, seeds: seeds(&settings)? }.to_line();
+    let seeds = if has_given_seeds { settings.join.clone() } else { seeds(&flags, &settings)? };
+    let line = Invitation { cluster, keys, seeds }.to_line();
     // Leaves room for other encodings and line ends.
     if line.len() > invitation::MAX_LEN / 4 {
         return refuse("the invitation would be larger than 256 KiB: name fewer seeds with --join");
@@ -82,8 +94,7 @@ fn with_usual_config(mut flags: Flags) -> Result<Flags, Failure> {
             folders.config().display()
         )));
     }
-    let paths = [folders.config()].into_iter().chain(folders.further_config());
-    flags.set_all("config", paths.map(Into::into).collect());
+    flags.set_all("config", folders.all_config().map(Into::into).collect());
     Ok(flags)
 }
 
@@ -99,23 +110,95 @@ fn unreadable(rejected: Rejected) -> Failure {
     Failure::Failed(format!("{}; {hint}", Failure::from(rejected)))
 }
 
-fn seeds(settings: &Settings) -> Result<Vec<String>, Failure> {
-    if !settings.join.is_empty() {
-        return Ok(settings.join.clone());
+fn seeds(flags: &Flags, settings: &Settings) -> Result<Vec<String>, Failure> {
+    let agent = running_agent::find(flags).unwrap_or_else(|why| {
+        let why = output::printable(&why.to_string()).into_owned();
+        print_stderr(&format!("warning: the invitation names no live members: {why}"));
+        None
+    });
+    let mut seeds = match agent {
+        Some(agent) => with_live_members(&settings.join, live_addresses(&agent)),
+        None => settings.join.clone(),
+    };
+    if seeds.is_empty() {
+        let address = own_address(settings)?;
+        if address.port() == 0 {
+            let why = "the agent takes a free port at each start: name a seed with --join";
+            return Err(Failure::Usage(why.to_owned()));
+        }
+        seeds.push(address.to_string());
     }
-    let address = own_address(settings)?;
-    if address.port() == 0 {
-        let why = "the agent takes a free port at each start: name a seed with --join";
-        return Err(Failure::Usage(why.to_owned()));
+    if settings.join.is_empty() && is_loopback(&seeds[0]) {
+        print_stderr(&format!(
+            "warning: no other host can reach the seed {}: set `bind`",
+            seeds[0]
+        ));
     }
-    if address.ip().is_loopback() {
-        print_stderr(&format!("warning: no other host can reach the seed {address}: set `bind`"));
+    Ok(seeds)
+}
+
+/// Returns the address of the agent, and those of the members that have run longest. These are the
+/// most likely to stay, and a repeated command names the same ones.
+fn live_addresses(AgentView { info, members }: &AgentView) -> impl Iterator<Item = SocketAddr> {
+    let is_other = |it: &&MemberBody| it.state == "alive" && it.name != info.name;
+    let mut others = Vec::from_iter(members.iter().filter(is_other));
+    // An incarnation begins with the time of the member's start.
+    others.sort_by_cached_key(|it| it.incarnation.parse().unwrap_or(u64::MAX));
+    let others = others.into_iter().take(OTHER_MEMBERS).map(|it| &it.address);
+    [&info.address].into_iter().chain(others).filter_map(|address| address.parse().ok())
+}
+
+/// Puts the live members after the configured seeds, of which the first are the operator's own.
+fn with_live_members(configured: &[String], live: impl Iterator<Item = SocketAddr>) -> Vec<String> {
+    let (mut seeds, mut addresses) = (configured.to_vec(), 0);
+    seeds.retain(|seed| {
+        let is_address = seed.parse::<SocketAddr>().is_ok();
+        addresses += usize::from(is_address);
+        !is_address || addresses <= MAX_PASSED_ON
+    });
+    // An agent with seeds on other hosts is on loopback only while it waits for its network.
+    let is_local_cluster = configured.iter().all(|seed| is_loopback(seed));
+    for member in live.map(|address| address.to_string()) {
+        if !seeds.contains(&member) && (is_local_cluster || !is_loopback(&member)) {
+            seeds.push(member);
+        }
     }
-    Ok(vec![address.to_string()])
+    seeds
+}
+
+fn is_loopback(seed: &str) -> bool {
+    values::literal_ip(seed).is_some_and(|ip| ip.is_loopback())
 }
 
 fn own_address(settings: &Settings) -> Result<SocketAddr, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let address = runtime.map_err(cannot("start"))?.block_on(settings.node().first_address());
     address.map_err(|error| Failure::Failed(format!("{error}; or name a seed with --join")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn host(number: u8) -> SocketAddr {
+        ([10, 0, 0, number], 7946).into()
+    }
+
+    #[test]
+    fn chain_of_invitations_keeps_few_seeds() {
+        let first = [host(100).to_string(), "srv:swim.test".to_owned()];
+        let mut seeds = first.to_vec();
+        for number in 1..50 {
+            let live = [host(number + 1), host(number)];
+            seeds = with_live_members(&seeds, live.into_iter());
+            assert!(seeds.starts_with(&first) && seeds.len() <= MAX_PASSED_ON + 3, "{seeds:?}");
+            assert!(live.iter().all(|it| seeds.contains(&it.to_string())), "{seeds:?}");
+        }
+    }
+
+    #[test]
+    fn agent_that_waits_on_loopback_is_no_seed() {
+        let (configured, own) = ([host(1).to_string()], ([127, 0, 0, 1], 7946).into());
+        assert_eq!(with_live_members(&configured, [own].into_iter()), configured);
+    }
 }

@@ -5,3 +5,6 @@ mod folders;
 pub(crate) mod init;
 pub(crate) mod invitation;
 pub(crate) mod invite;
+mod own_seed;
+mod paste;
+mod running_agent;

@@ -2,6 +2,10 @@
 //!
 //! A test without `--dir` needs its own mounts, because root would write to `/etc/swim`.
 
+#[cfg(unix)]
+mod paste;
+mod seeds;
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -114,7 +118,8 @@ fn plaintext_hosts_get_their_keyring() {
         let host = Host::new(name);
         fs::create_dir(&host.0).unwrap();
         let keyring = toml_string(host.0.join("ring"));
-        let text = format!("join = \"10.0.0.1\"\nkeyring_file = {keyring}\nsealing = \"accept\"\n");
+        let text =
+            format!("join = \"192.0.2.1\"\nkeyring_file = {keyring}\nsealing = \"accept\"\n");
         fs::write(host.0.join("swim.toml"), text).unwrap();
         host
     });
