@@ -39,8 +39,8 @@ impl Extension for Counter {
 
     fn on_frame(&mut self, _: &mut Context<'_>, _from: &MemberId, frame: &[u8]) {
         let (numbers, _) = frame.as_chunks::<8>();
-        for [run, received] in numbers.as_chunks().0 {
-            let count = self.entries.entry(u64::from_le_bytes(*run)).or_default();
+        for [entry, received] in numbers.as_chunks().0 {
+            let count = self.entries.entry(u64::from_le_bytes(*entry)).or_default();
             *count = u64::from_le_bytes(*received).max(*count);
         }
     }

@@ -59,9 +59,9 @@ pub(super) async fn run(
     let started = start(surroundings, handler, trigger, &mut terminate).await;
     let (name, timeout) = (script::name(&handler.command), handler.timeout);
     let executed = async {
-        let (mut child, group) = started?;
-        let stderr = Stderr::new(child.stderr.take(), name, trigger.kind(), quota);
-        let waited = wait(child, group, handler, trigger, terminate);
+        let mut running = started?;
+        let stderr = Stderr::new(running.shell().stderr.take(), name, trigger.kind(), quota);
+        let waited = wait(running, handler, trigger, terminate);
         // The block drops `waited` at the timeout, which kills the command before the last reads.
         let ended = async { time::timeout(timeout, waited).await };
         let ended = stderr.log_during(ended).await;
@@ -101,7 +101,7 @@ async fn start(
     handler: &Handler,
     trigger: &Trigger,
     terminate: &mut watch::Receiver<bool>,
-) -> io::Result<(Child, shell::ProcessGroup)> {
+) -> io::Result<shell::Running> {
     loop {
         let error = match spawn(surroundings, handler, trigger) {
             Ok(started) => return Ok(started),
@@ -120,7 +120,7 @@ fn spawn(
     surroundings: &Surroundings,
     handler: &Handler,
     trigger: &Trigger,
-) -> io::Result<(Child, shell::ProcessGroup)> {
+) -> io::Result<shell::Running> {
     let Surroundings { node, http_addr, token_file, .. } = surroundings;
     let mut command = shell::command(&handler.command);
     for variable in SYSTEMD_VARIABLES {
@@ -131,26 +131,25 @@ fn spawn(
     command.env("PATH", script::search_path());
     command.stdin(Stdio::piped()).stderr(Stdio::piped());
     command.stdout(if trigger.query().is_some() { Stdio::piped() } else { Stdio::null() });
-    shell::spawn(command)
+    shell::spawn(command, shell::Reach::Group)
 }
 
 /// Waits for a command and returns its output, which is empty unless the trigger is a query.
 /// Processes that it leaves in the background continue. They can write to its output until its
 /// timeout.
 async fn wait(
-    mut child: Child,
-    group: shell::ProcessGroup,
+    mut running: shell::Running,
     handler: &Handler,
     trigger: &Trigger,
     mut terminate: watch::Receiver<bool>,
 ) -> io::Result<Vec<u8>> {
     let input = input::stdin(trigger, handler.input);
     let ended = tokio::select! {
-        ended = communicate(&mut child, &input) => Some(ended?),
+        ended = communicate(running.shell(), &input) => Some(ended?),
         _ = terminate.wait_for(|is_due| *is_due) => None,
     };
     let Some((status, output, pipe)) = ended else {
-        group.terminate(&mut child).await;
+        running.terminate().await;
         return Err(io::Error::other("ended after SIGTERM"));
     };
     if let Some(mut pipe) = pipe {
@@ -161,7 +160,7 @@ async fn wait(
                 time::timeout(timeout, tokio::io::copy(&mut pipe, &mut tokio::io::sink())).await;
         }));
     }
-    group.release();
+    running.release();
     if !status.success() {
         return Err(io::Error::other(format!("ended with {status}")));
     }

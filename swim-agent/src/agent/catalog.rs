@@ -97,7 +97,7 @@ fn spawn_thread(name: &str) -> io::Result<(Handle, Stop)> {
         runtime.block_on(stop_signal.closed());
         runtime.shutdown_background();
         #[cfg(target_os = "linux")]
-        swim_util::shell::descendants::wait_for_kills();
+        swim_util::shell::wait_for_kills();
         drop(alive);
     })?;
     Ok((handle, Stop { stop, is_dead }))

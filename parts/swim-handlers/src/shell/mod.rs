@@ -5,7 +5,7 @@ mod unix;
 #[cfg(windows)]
 mod windows;
 
-pub(crate) use swim_util::shell::{ProcessGroup, command, program, spawn};
+pub(crate) use swim_util::shell::{Reach, Running, command, program, spawn};
 #[cfg(unix)]
 pub(crate) use unix::{is_barred, keep_reading, read_rest};
 #[cfg(windows)]

@@ -15,9 +15,9 @@ use std::time::Duration;
 use std::{fs, mem, thread};
 
 use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
-use tokio::process::{Child, Command};
+use tokio::process::Command;
 
-use super::ProcessGroup;
+use super::Shell;
 
 /// It does not begin with `SWIM_`, because it is no setting.
 const MARK_VARIABLE: &str = "_SWIM_RUN";
@@ -39,53 +39,29 @@ fn queue() -> MutexGuard<'static, Queue> {
 }
 
 /// The entry in the environment that all processes of one command inherit.
-pub struct Mark(String);
+pub(super) struct Mark(String);
 
 impl Mark {
     /// Gives a command a new mark.
-    pub fn set(command: &mut Command) -> Self {
+    pub(super) fn set(command: &mut Command) -> Self {
         let value = format!("{:016x}", RandomState::new().hash_one(std::process::id()));
         command.env(MARK_VARIABLE, &value);
         Self(format!("{MARK_VARIABLE}={value}"))
     }
 }
 
-/// A running command. Dropping it kills its group.
-struct Shell {
-    _group: ProcessGroup,
-    child: Child,
-    mark: Mark,
-}
-
-/// A shell and its descendants. They are killed soon after this is dropped, unless the shell has
-/// ended. Then only its group is.
-pub struct Descendants(Option<Shell>);
-
-impl Descendants {
-    /// Takes the shell of the command that has the `mark`.
-    pub fn of(child: Child, group: ProcessGroup, mark: Mark) -> Self {
-        Self(Some(Shell { _group: group, child, mark }))
-    }
-
-    /// Returns the process of the shell.
-    pub fn shell(&mut self) -> &mut Child {
-        &mut self.0.as_mut().expect("only the drop takes it").child
-    }
-}
-
-impl Drop for Descendants {
-    fn drop(&mut self) {
-        let Some(shell) = self.0.take() else { return };
-        // A shell that has ended has no ID.
-        let Some(group) = shell.id().and_then(Pid::from_raw) else { return };
-        let _ = kill_process_group(group, Signal::STOP);
-        let mut queue = queue();
-        queue.shells.push(shell);
-        queue.has_thread = queue.has_thread
-            || thread::Builder::new().name("kill".to_owned()).spawn(kill_waiting).is_ok();
-        if !queue.has_thread {
-            kill(mem::take(&mut queue.shells));
-        }
+/// Stops the group of a shell, and has its descendants killed soon. If the shell has ended, only its
+/// group is killed.
+pub(super) fn kill_soon(shell: Shell) {
+    // A shell that has ended has no ID.
+    let Some(group) = shell.id().and_then(Pid::from_raw) else { return };
+    let _ = kill_process_group(group, Signal::STOP);
+    let mut queue = queue();
+    queue.shells.push(shell);
+    queue.has_thread = queue.has_thread
+        || thread::Builder::new().name("kill".to_owned()).spawn(kill_waiting).is_ok();
+    if !queue.has_thread {
+        kill(mem::take(&mut queue.shells));
     }
 }
 
@@ -124,7 +100,8 @@ fn kill(shells: Vec<Shell>) {
 
 /// Returns all processes of the commands. It stops them, so that they start no further ones.
 fn stop_all(shells: &[Shell]) -> BTreeSet<i32> {
-    let marks = BTreeSet::from_iter(shells.iter().map(|it| it.mark.0.as_bytes()));
+    let marks =
+        BTreeSet::from_iter(shells.iter().filter_map(|it| Some(it.mark.as_ref()?.0.as_bytes())));
     let mut found = BTreeSet::from_iter(shells.iter().filter_map(Shell::id));
     let starts = found.iter().filter_map(|id| Some(Process::read(*id)?.started));
     let first_start = starts.min().unwrap_or_default();
@@ -204,7 +181,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::shell::{command, spawn};
+    use crate::shell::{Reach, command, spawn};
 
     #[tokio::test]
     async fn drop_kills_processes_outside_the_group() {
@@ -217,12 +194,10 @@ mod tests {
         ] {
             let mut command = command(&format!("exec 3>&1; {text}"));
             command.stdout(Stdio::piped());
-            let mark = Mark::set(&mut command);
-            let (mut child, group) = spawn(command).unwrap();
-            let mut output = child.stdout.take().unwrap();
-            let descendants = Descendants::of(child, group, mark);
+            let mut running = spawn(command, Reach::Descendants).unwrap();
+            let mut output = running.shell().stdout.take().unwrap();
             output.read_u8().await.unwrap();
-            drop(descendants);
+            drop(running);
             // The output ends with the last process.
             let ended = timeout(Duration::from_secs(60), output.read_u8()).await;
             assert!(matches!(ended, Ok(Err(_))), "{text}");
@@ -234,9 +209,7 @@ mod tests {
         let start = || {
             let mut command = command("exec cat");
             command.stdin(Stdio::piped());
-            let mark = Mark::set(&mut command);
-            let (child, group) = spawn(command).unwrap();
-            Descendants::of(child, group, mark)
+            spawn(command, Reach::Descendants).unwrap()
         };
         let (first, mut second) = (start(), start());
         drop(first);

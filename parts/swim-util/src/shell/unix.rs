@@ -35,7 +35,7 @@ pub fn command(text: &str) -> Command {
 }
 
 /// All processes of a command. They are killed when this is dropped.
-pub struct ProcessGroup(Option<Pid>);
+pub(super) struct ProcessGroup(Option<Pid>);
 
 impl ProcessGroup {
     pub(super) fn of(shell: &Child) -> io::Result<Self> {
@@ -43,12 +43,12 @@ impl ProcessGroup {
     }
 
     /// Lets the processes continue that the command has left in the background.
-    pub fn release(mut self) {
+    pub(super) fn release(mut self) {
         self.0 = None;
     }
 
     /// Sends SIGTERM, and waits until the shell and its children have ended.
-    pub async fn terminate(self, shell: &mut Child) {
+    pub(super) async fn terminate(self, shell: &mut Child) {
         if let Some(pid) = self.0 {
             // These calls fail if no process of the group is left.
             let _ = kill_process_group(pid, Signal::TERM);

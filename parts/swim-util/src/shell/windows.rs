@@ -23,7 +23,7 @@ pub fn command(text: &str) -> Command {
 }
 
 /// All processes of a command. They are killed when this is dropped.
-pub struct ProcessGroup(Job);
+pub(super) struct ProcessGroup(Job);
 
 impl ProcessGroup {
     pub(super) fn of(shell: &Child) -> io::Result<Self> {
@@ -36,13 +36,13 @@ impl ProcessGroup {
     }
 
     /// Lets the processes continue that the command has left in the background.
-    pub fn release(self) {
+    pub(super) fn release(self) {
         // If this fails, they are killed.
         let _ = self.0.set_extended_limit_info(&ExtendedLimitInfo::new());
     }
 
     /// Kills the shell and its children, because Windows has no SIGTERM.
-    pub async fn terminate(self, shell: &mut Child) {
+    pub(super) async fn terminate(self, shell: &mut Child) {
         drop(self);
         let _ = shell.kill().await;
     }

@@ -3,9 +3,7 @@
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use swim_util::shell;
-#[cfg(target_os = "linux")]
-use swim_util::shell::descendants::{Descendants, Mark};
+use swim_util::shell::{self, Reach};
 use tokio::io::{AsyncRead, AsyncReadExt as _, copy, sink};
 use tokio::time::timeout;
 
@@ -31,14 +29,10 @@ pub(super) async fn run(text: &str) -> Result<(ExitStatus, String), Failure> {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     // systemd accepts notifications from the agent alone, and logs all others.
     command.env_remove("NOTIFY_SOCKET");
-    #[cfg(target_os = "linux")]
-    let mark = Mark::set(&mut command);
-    let (mut child, group) = shell::spawn(command).map_err(|error| Failure::of(&error))?;
+    let spawned = shell::spawn(command, Reach::Descendants);
+    let mut running = spawned.map_err(|error| Failure::of(&error))?;
+    let child = running.shell();
     let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
-    #[cfg(target_os = "linux")]
-    let mut group = Descendants::of(child, group, mark);
-    #[cfg(target_os = "linux")]
-    let child = group.shell();
     let (mut output, mut errors) = (Vec::new(), Vec::new());
     let status = {
         let mut pipes = std::pin::pin!(async {
@@ -49,7 +43,7 @@ pub(super) async fn run(text: &str) -> Result<(ExitStatus, String), Failure> {
             status = child.wait() => (status, true),
         };
         // Background processes would keep the pipes open, and pile up.
-        drop(group);
+        drop(running);
         if has_open_pipes {
             let _ = timeout(REST_TIME, pipes).await;
         }
