@@ -5,11 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 
 from host_lib import packages
-from host_lib.site import DROP_INS, PEERS, Site
+from host_lib.site import DROP_INS, Site, install_command
 from lib.manual import block
 
 # A drop-in that hands the unit a token.
 CREDENTIAL = "[Service]\nLoadCredential=token:/etc/swim/operator.token\n"
+REFUSED = "/etc/swim/conf.d/refused.toml"
+PLAINTEXT = f"{DROP_INS}/allow-plaintext.conf"
 CHECKSUMS = "sha256sum /etc/swim/swim.toml /var/lib/swim/keyring"
 
 
@@ -45,10 +47,7 @@ def upgrade(site: Site) -> None:
     """An upgrade and a rollback keep the configuration, drop-ins, data and keys."""
     guest = site.guest
     site.install(packages.OLD)
-    guest.write("keyring", (site.lab.folder / "peer-1.keys").read_bytes(), 0o600)
-    site.follow("tasks/encryption", "chown --reference", packages.OLD_SOURCE)
-    guest.write("/etc/swim/conf.d/keyring.toml", 'keyring_file = "/var/lib/swim/keyring"\n')
-    site.start_old_agent(PEERS)
+    site.start_agent()
     guest.run("swim meta set rack=kept; swim service add kept --port 1")
     guest.write(f"{DROP_INS}/credential.conf", CREDENTIAL)
     site.follow("tasks/access", "groupadd", packages.OLD_SOURCE)
@@ -65,7 +64,6 @@ def upgrade(site: Site) -> None:
         site.wait_for_join()
         guest.run(f"test /proc/{site.unit('MainPID')}/exe -ef /usr/bin/swim")
         assert_static_user(site)
-        assert guest.run(f"ls {DROP_INS} | grep -c plaintext || true") == "0", "this host has a key"
         assert guest.run(CHECKSUMS) == checksums, "the configuration or the keyring has changed"
         guest.run("swim members | grep rack=kept; swim services kept | grep passing")
         guest.run(f"swim service add {name} --port 1; systemctl reload swim")
@@ -74,4 +72,22 @@ def upgrade(site: Site) -> None:
             guest.fails(f"{as_user} cat /var/lib/swim/keyring", "Permission denied")
     guest.run("swim services new | grep passing")
     guest.run("dpkg --purge swim")
+    site.erase()
+
+
+def refused_upgrade(site: Site) -> None:
+    """The package restarts no agent whose configuration is refused, and keeps a drop-in."""
+    guest = site.guest
+    site.install(packages.OLD)
+    site.start_agent()
+    guest.write(PLAINTEXT, "[Service]\nEnvironment=SWIM_ALLOW_PLAINTEXT=true\n")
+    guest.write(REFUSED, "no_such_setting = 1\n")
+    process = site.unit("MainPID")
+    guest.fails(install_command(guest, packages.NEW), "refused.toml:1")
+    assert site.unit("MainPID") == process, "the upgrade has stopped the agent"
+    guest.until("journalctl -t swim -p warning", "refused.toml:1")
+    guest.run(f"rm {REFUSED}; dpkg --configure swim")
+    site.wait_for_join()
+    guest.run(f"test /proc/{site.unit('MainPID')}/exe -ef /usr/bin/swim")
+    guest.run(f"test -e {PLAINTEXT}; dpkg --purge swim; test ! -e {PLAINTEXT}")
     site.erase()

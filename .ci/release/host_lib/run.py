@@ -18,7 +18,6 @@ from host_lib import (
     installation,
     invitations,
     packages,
-    plaintext,
     resolvers,
     trials,
     unit,
@@ -37,8 +36,7 @@ STEPS: tuple[Step, ...] = (
     # These need a host without swim.
     installation.archive,
     installation.upgrade,
-    plaintext.old_package,
-    plaintext.old_archive,
+    installation.refused_upgrade,
     # These share one running agent.
     credentials.keyring,
     credentials.tokens,

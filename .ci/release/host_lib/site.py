@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import json
 import shutil
 import sys
-from collections.abc import Sequence
 from pathlib import Path
 
 from host_lib import packages
@@ -85,12 +83,6 @@ class Site:
         self.guest.write("/etc/swim/conf.d/site.toml", SETTINGS)
         self.invited(block("tasks/deployment", JOIN))
         self.wait_for_join()
-
-    def start_old_agent(self, seeds: Sequence[str]) -> None:
-        """Starts 0.10.0, which has no `swim init`."""
-        settings = f'cluster = "production"\njoin = {json.dumps(seeds)}\n{SETTINGS}'
-        self.guest.write("/etc/swim/swim.toml", settings)
-        self.guest.run("systemctl enable --now swim; swim ready --wait 5m")
 
     def need_agent(self) -> None:
         """Installs and starts today's package, unless an earlier step has done so."""
