@@ -1,7 +1,7 @@
 //! The priority of an instance. Clients get only the lowest number that has a healthy instance.
 //!
-//! It stands in the metadata, so that Consul's clients can set it, and 0.10.0 stores it and passes
-//! it on. That release accepts any text there.
+//! It stands in the metadata, so that Consul's clients can set it. A service that an earlier
+//! release has stored can have any text there.
 
 use std::collections::BTreeMap;
 

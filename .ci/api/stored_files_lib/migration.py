@@ -18,11 +18,8 @@ def migrate_sample(today: Path, version: str, folder: Path, faketime: Path) -> N
     with copied(today, version, folder, faketime) as (lab, _, owner):
         added: list[str] = []
         has_host_maintenance = sample.is_since(version, "0.4.0")
-        # The last release writes its own layout, so each upgrade migrates again.
-        for is_killed, program in ((True, today), (False, last), (True, last), (False, today)):
-            if is_killed:
-                owner.program = today
-                kill_in_migration(owner.start(), lab.folder / "data")
+        kill_in_migration(owner.start(), lab.folder / "data")
+        for program in (last, today, last, today):
             owner.program = program
             owner.start()
             if has_host_maintenance:

@@ -25,6 +25,7 @@ from lab import Agent, Lab
 MEMBERS = ("owner", "peer", "absent", "crashed")
 ADDRESSES = {name: f"127.0.81.{number}" for number, name in enumerate((*MEMBERS, "missed"), 1)}
 MAINTENANCE = "new kernel"
+OWN_KEY = ("own-key", "für später")
 REPORT_EVENT = (
     "echo $SWIM_EVENT $SWIM_KV_ACTION $SWIM_KV_KEY $SWIM_SERVICE_STATUS $SWIM_SERVICE_ID $(cat)"
 )
@@ -87,4 +88,6 @@ def shown(agent: Agent, version: str) -> dict[str, Any]:
         answers["instances"] = own
     if is_since(version, "0.5.0"):
         answers["lost"] = agent.get("/v1/services")["lost"]
+    if is_since(version, "0.11.0"):
+        answers["own_key"] = agent.swim("kv", "get", agent.name, OWN_KEY[0])
     return answers

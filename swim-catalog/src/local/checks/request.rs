@@ -77,8 +77,8 @@ pub(super) struct HttpOptions {
 impl HttpOptions {
     /// Returns true if a last response with a status from 300 to 399 fails the check.
     ///
-    /// It does in Consul, whose checks have the second pair of settings. A setting of their own
-    /// would keep 0.10.0 from running the stored checks after a rollback.
+    /// It does in Consul, whose checks have the second pair of settings. Stored checks of Consul's
+    /// clients have no other mark.
     pub(super) fn fails_at_3xx(&self) -> bool {
         let is_as_in_consul =
             self.follow_redirects && self.warning_statuses == [StatusCode::TOO_MANY_REQUESTS];

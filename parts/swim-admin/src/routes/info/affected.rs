@@ -9,7 +9,6 @@ use crate::Admin;
 
 /// The members and services that are in trouble.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
 pub struct Affected {
     pub dead_members: Names,
     pub suspect_members: Names,

@@ -81,7 +81,6 @@ pub struct InfoBody {
     #[serde(default, skip_deserializing)]
     pub problems: Vec<problems::Problem>,
     /// The members and services that `problems` counts.
-    #[serde(default)]
     pub affected: affected::Affected,
     /// Reason why the agent is not ready.
     pub unready: Option<String>,
@@ -161,11 +160,9 @@ pub struct InfoBody {
     /// the next start may fail. Only a client with all rights gets the details.
     pub failed_reload: Option<String>,
     /// Each event handler that has failed for a key or an instance, until its retries succeed.
-    #[serde(default)]
     pub failing_handlers: Vec<String>,
     /// true if this client is another user than root or the agent's, and the agent has no tokens.
     /// It then gets no keys, payloads or output of checks.
-    #[serde(default)]
     pub restricted: bool,
     /// Longest time for which the agent has been waiting for the latest keys and services of a
     /// member.

@@ -105,7 +105,6 @@ pub struct ServicesBody {
     /// the agent is isolated, the other lists can have them too.
     pub lost: Vec<InstanceBody>,
     /// The instances on dead members of all services, so also those of `lost`.
-    #[serde(default)]
     pub on_dead_members: Vec<InstanceBody>,
     /// Whether the agent has fetched the services of the other members.
     pub synced: bool,
