@@ -11,18 +11,21 @@ from pathlib import Path
 CIRCLES = Path(__file__).with_name("circles")
 
 
-def circles(**files: str) -> list[str]:
-    """The lines that it prints about a crate. `a__b` is the file `src/a/b.rs`."""
+def circles(*layers: str, **files: str) -> list[str]:
+    """The lines that it prints about a crate, but for headings. `a__b` is the file `src/a/b.rs`."""
     with tempfile.TemporaryDirectory() as folder:
         for name, text in files.items():
             file = Path(folder, "src", *name.split("__")).with_suffix(".rs")
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(text, "utf-8")
-        done = subprocess.run(
-            [sys.executable, CIRCLES, folder], stdout=subprocess.PIPE, text=True, check=False
-        )
+        page = Path(folder, "layers.md")
+        rows = "".join(f"| {modules} | a job |\n" for modules in layers)
+        page.write_text(f"## Layers of `{Path(folder).name}`\n\n{rows}", "utf-8")
+        command: list[str | Path] = [sys.executable, CIRCLES, "--layers", page, folder]
+        done = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
         assert done.returncode == (1 if done.stdout else 0)
-        return [line.replace(f"{folder}/src/", "").strip() for line in done.stdout.splitlines()[1:]]
+        lines = done.stdout.replace(f"{folder}/src/", "").splitlines()
+        return [line.strip() for line in lines if not line.endswith(":")]
 
 
 class Circles(unittest.TestCase):
@@ -80,6 +83,43 @@ class Circles(unittest.TestCase):
             other__place="use crate::a::A; pub struct B;",
         )
         self.assertEqual(found, ["a.rs -> other/place.rs: B", "other/place.rs -> a.rs: A"])
+
+    def test_stub_does_not_hide_a_module(self) -> None:
+        files = {"a": "use crate::b::B; pub struct A;", "b": "use crate::a::A; pub struct B;"}
+        real, stub = "#[cfg(unix)] mod b;", "#[cfg(not(unix))] mod b { pub struct B; }"
+        for modules in (real + stub, stub + real):
+            found = circles(lib=f"mod a; {modules}", **files)
+            self.assertEqual(found, ["a.rs -> b.rs: B", "b.rs -> a.rs: A"])
+
+
+class Layers(unittest.TestCase):
+    """The folder `a` imports from the file `b`."""
+
+    FILES = {
+        "lib": "mod a; mod b;",
+        "a__mod": "mod inner;",
+        "a__inner": "use crate::b::B;",
+        "b": "pub struct B;",
+    }
+
+    def test_import_from_lower_row_passes(self) -> None:
+        self.assertEqual(circles("`a/`", "`b.rs`", **self.FILES), [])
+
+    def test_import_from_higher_or_same_row_fails(self) -> None:
+        for layers in (["`b.rs`", "`a/`"], ["`a/`, `b.rs`"]):
+            self.assertEqual(circles(*layers, **self.FILES), ["a/inner.rs -> b.rs: B"])
+
+    def test_reexport_of_higher_row_fails(self) -> None:
+        files = self.FILES | {"lib": "mod a; mod b; mod c;", "c": "pub use crate::b::B;"}
+        files["a__inner"] = "use crate::c::B;"
+        self.assertEqual(circles("`c.rs`", "`a/`", "`b.rs`", **files), ["a/inner.rs -> c.rs: B"])
+
+    def test_table_must_have_exactly_the_modules(self) -> None:
+        expected = [
+            "error: b.rs has no place in the table of layers",
+            "error: the table of layers has c.rs, which is no module",
+        ]
+        self.assertEqual(circles("`a/`", "`c.rs`", **self.FILES), expected)
 
 
 if __name__ == "__main__":
