@@ -7,7 +7,7 @@ pub use crate::driver::address::DEFAULT_PORT;
 pub use crate::driver::address::host::host_name;
 #[cfg(feature = "kv")]
 pub use crate::driver::{
-    knowledge::{Knowledge, Progress},
+    knowledge::{Cause, Doubt, Knowledge, Progress},
     kv_view::KvView,
 };
 #[cfg(feature = "seal")]

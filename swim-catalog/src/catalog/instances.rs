@@ -83,9 +83,9 @@ impl Catalog {
     pub fn stale_members(&self, service: Option<&str>) -> Vec<String> {
         let stale = self.index().stale_members.clone();
         if service.is_none() || stale.is_empty() || self.listings(service).next().is_none() {
-            return stale.into_iter().collect();
+            return stale.into_keys().collect();
         }
-        let listings = self.listings(service).filter(|it| stale.contains(it.member()));
+        let listings = self.listings(service).filter(|it| stale.contains_key(it.member()));
         let mut members: Vec<String> = listings.map(|it| it.member().to_owned()).collect();
         members.dedup();
         members

@@ -3,6 +3,7 @@
 //! hickory compresses only the first 120 names of a message. A large answer would be up to three
 //! times as long, and its length would depend on the order of its records.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 
 use hickory_proto::op::{Query, ResponseCode};
@@ -24,6 +25,9 @@ const TRUNCATED: u8 = 0x02;
 const RECURSION_DESIRED: u8 = 0x01;
 /// A flag in the fourth byte.
 const CHECKING_DISABLED: u8 = 0x10;
+
+/// The EDNS option 15 for extended errors, with the error 3, "stale answer" (RFC 8914).
+pub(super) const STALE: &[u8] = &[0, 15, 0, 2, 0, 3];
 
 /// The size of questions that we offer to receive.
 const MAX_QUESTION: u16 = 1_232;
@@ -52,7 +56,7 @@ pub(super) struct Reply {
     /// The size limit, without the bytes of the OPT record.
     limit: usize,
     /// The data of the OPT record, if the client has sent one.
-    options: Option<&'static [u8]>,
+    options: Option<Cow<'static, [u8]>>,
     /// The DO bit of the question, which the reply repeats (RFC 3225).
     pub(super) is_dnssec_ok: bool,
     /// Seconds for which clients may keep the records.
@@ -69,6 +73,7 @@ impl Reply {
         bytes.push(to[3] & CHECKING_DISABLED);
         bytes.resize(HEADER, 0);
         let limit = limit - options.map_or(0, |options| 1 + RECORD + options.len());
+        let options = options.map(Cow::Borrowed);
         Self { bytes, limit, options, is_dnssec_ok: false, ttl: 0, negative_ttl: 0 }
     }
 
@@ -130,13 +135,22 @@ impl Reply {
         self.bytes[2] |= TRUNCATED;
     }
 
+    /// Marks a reply without records as [stale](STALE), with a text that `dig` shows. Up to 200
+    /// bytes fit beside any question.
+    pub(super) fn explain_stale(&mut self, text: &str) {
+        if let Some(options) = &mut self.options {
+            let length = (2 + text.len() as u16).to_be_bytes();
+            *options = [&STALE[..2], &length, &STALE[4..], text.as_bytes()].concat().into();
+        }
+    }
+
     pub(super) fn finish(mut self, code: ResponseCode) -> Vec<u8> {
         self.bytes[3] |= code.low();
-        if let Some(options) = self.options {
+        if let Some(options) = self.options.take() {
             // RFC 6891, section 6.1.3.
             let flags = u16::from(self.is_dnssec_ok) << 15;
             let fields = [RecordType::OPT.into(), MAX_QUESTION, u16::from(code.high()) << 8, flags];
-            self.write(Section::Additional, &[0], fields, options);
+            self.write(Section::Additional, &[0], fields, &options);
         }
         self.bytes
     }

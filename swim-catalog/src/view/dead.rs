@@ -29,6 +29,8 @@ pub(crate) struct Dead {
     /// that returns keeps them until its keys arrive.
     before_death: SharedList<Listing>,
     before_death_of: BTreeMap<String, Vec<Listing>>,
+    /// While lost members return, `list` as it was before. Their keys arrive after them.
+    before_return: Option<SharedList<Listing>>,
     /// `None` without a data directory.
     pub(crate) file: Option<BackgroundFile>,
 }
@@ -54,6 +56,15 @@ impl Dead {
             self.hosts.remove(name);
         } else if member.is_some() {
             self.drop_restored(name);
+        }
+    }
+
+    /// Notes whether lost members are returning. Call it before [`Self::follow_member`].
+    pub(super) fn follow_return(&mut self, is_returning: bool) {
+        if is_returning {
+            self.before_return.get_or_insert_with(|| self.list.clone());
+        } else {
+            self.before_return = None;
         }
     }
 
@@ -153,6 +164,12 @@ impl Dead {
     /// Returns the instances of one service by its name in lower case, or of all.
     pub(crate) fn listings(&self, service: Option<&str>) -> Listings {
         service.map_or_else(|| Listings::all(&self.list), |name| Listings::of(&self.list, name))
+    }
+
+    /// Returns the instances of a service on members that are dead, or were until a moment ago.
+    pub(super) fn last_known(&self, service: &str) -> impl Iterator<Item = Listing> {
+        let lists = std::iter::once(&self.list).chain(&self.before_return);
+        lists.flat_map(move |list| Listings::of(list, service))
     }
 
     /// Returns the instances of a service from before the restart, with their last known status.

@@ -1,12 +1,16 @@
 //! The small side of a partition marks its answers, and no other cluster does. Virtual time.
 
-use swim_catalog::Catalog;
+use std::collections::VecDeque;
+
+use hickory_proto::op::ResponseCode::{NXDomain, NoError, ServFail};
+use swim_catalog::{Catalog, Service};
 use swim_cluster::Node;
 use swim_cluster::swim_transport::Network;
 use tokio::time::sleep;
 
+use crate::doubt::{code, error_text};
 use crate::shrinking::Hosts;
-use crate::support::{SECOND, address, cluster, healthy, until};
+use crate::support::{SECOND, address, cluster, healthy, node, sized, until};
 
 /// Cuts the first `near` of `all` members off from the others.
 pub(crate) fn split(network: &Network, near: u8, all: u8) {
@@ -37,6 +41,126 @@ async fn only_the_minority_marks_its_answers() {
     assert!(nodes[0].info().await.unwrap().ready);
     network.heal_all();
     until(|| count() == 5 && marks(&catalogs) == [false; 5]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn both_halves_of_an_even_split_mark() {
+    for half in 2..=sized(4, 10) {
+        let network = Network::new();
+        let (nodes, catalogs) = cluster(&network, 2 * half).await;
+        split(&network, half, 2 * half);
+        until(|| nodes.iter().all(|it| it.members().live_count() == usize::from(half))).await;
+        sleep(20 * SECOND).await;
+        assert_eq!(marks(&catalogs), vec![true; nodes.len()]);
+        network.heal_all();
+        until(|| !marks(&catalogs).contains(&true)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_services_of_lost_members_get_errors() {
+    let network = Network::new();
+    let (nodes, catalogs) = cluster(&network, 6).await;
+    for (at, name) in [(5, "earlier"), (4, "far"), (1, "removed")] {
+        catalogs[at].register(Service::new(name, 80)).await.unwrap();
+    }
+    sleep(SECOND).await;
+    nodes[5].abort().await;
+    sleep(30 * SECOND).await;
+    split(&network, 2, 5);
+    let (asked, far) = (&catalogs[0], "far.service.swim.");
+    let code_of_far = || Some(code(asked, far)).filter(|it| *it != NXDomain).expect("no denial");
+    until(|| code_of_far() == ServFail).await;
+    assert!(error_text(asked, far).ends_with("run swim force-leave"));
+
+    catalogs[1].deregister("removed").await.unwrap();
+    for catalog in &catalogs[..2] {
+        catalog.set_maintenance("web", true).await.unwrap();
+    }
+    // The dead members are reaped meanwhile, so their keys must be fetched again.
+    sleep(400 * SECOND).await;
+    for name in ["removed", "earlier", "web", "unknown", "v2.far"] {
+        assert_eq!(code(asked, &format!("{name}.service.swim.")), NXDomain, "{name}");
+    }
+    network.heal_all();
+    network.set_delay(address(5), SECOND / 5);
+    until(|| code_of_far() == NoError).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn later_deaths_do_not_keep_the_mark() {
+    let network = Network::new();
+    let (nodes, catalogs) = cluster(&network, 5).await;
+    for lost in &nodes[2..] {
+        lost.abort().await;
+    }
+    for number in 6..=8 {
+        until(|| nodes[0].members().live_count() == 2).await;
+        let short_lived = node(&network, number, &format!("n{number}")).await;
+        sleep(8 * SECOND).await;
+        short_lived.abort().await;
+    }
+    sleep(20 * SECOND).await;
+    assert_eq!(marks(&catalogs[..2]), [true; 2]);
+    for name in ["n3", "n4", "n5"] {
+        nodes[0].force_leave(name, false).await.unwrap();
+    }
+    assert!(until(|| marks(&catalogs[..2]) == [false; 2]).await < 3 * SECOND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn steady_churn_causes_no_mark() {
+    let network = Network::new();
+    let (nodes, catalogs) = cluster(&network, 8).await;
+    let mut spots = VecDeque::from(nodes[2..].to_vec());
+    // Each host vanishes while the one before it is still suspected.
+    for number in 9..=sized(24, 60) {
+        let vanishing = spots.pop_front().unwrap();
+        (1..=60).for_each(|other| network.cut(address(other), vanishing.advertise_addr()));
+        vanishing.abort().await;
+        for step in 0..40 {
+            if step == 20 {
+                spots.push_back(node(&network, number, &format!("n{number}")).await);
+            }
+            sleep(SECOND / 10).await;
+            assert_eq!(marks(&catalogs[..2]), [false; 2], "at n{number}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn hosts_that_vanish_in_turn_cause_no_mark() {
+    for size in 4..=sized(5, 12) {
+        let network = Network::new();
+        let (nodes, catalogs) = cluster(&network, size).await;
+        for rest in (2..size).rev() {
+            split(&network, rest, size);
+            let survivors = &nodes[..usize::from(rest)];
+            until(|| {
+                assert_eq!(marks(&catalogs[..2]), [false; 2], "{rest} of {size}");
+                survivors.iter().all(|it| it.members().live_count() == survivors.len())
+            })
+            .await;
+        }
+        sleep(5 * SECOND).await;
+        assert_eq!(marks(&catalogs[..2]), [false; 2], "{size}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn workers_with_new_names_end_each_mark() {
+    let (mut hosts, [mut seed, one, two]) = Hosts::cluster("new-names", 5 * SECOND).await;
+    let mut workers = [one, two];
+    for boot in 2..=4 {
+        seed.stop().await;
+        for worker in workers {
+            worker.stop().await;
+        }
+        seed = hosts.start(1).await;
+        workers = [hosts.start(2 * boot).await, hosts.start(2 * boot + 1).await];
+        sleep(20 * SECOND).await;
+        assert!(workers.iter().chain([&seed]).all(|it| !it.catalog.summary().stale), "{boot}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -128,6 +252,9 @@ async fn restart_of_a_minority_keeps_its_mark() {
         for host in &running {
             host.seconds_until_lists().await;
             assert!(host.catalog.summary().stale, "{test}");
+        }
+        if seconds > 0 {
+            assert_eq!(code(&running[0].catalog, "n3.service.swim."), ServFail);
         }
         hosts.network.heal_all();
         until(|| running.iter().all(|it| !it.catalog.summary().stale)).await;

@@ -98,7 +98,8 @@ async fn newcomer_of_a_cut_off_seed_marks_its_answers() {
             sleep(SECOND / 10).await;
         }
         assert!(newcomer.has_lists().await && newcomer.node.info().await.unwrap().ready);
-        let doubt = newcomer.node.kv().views().borrow().progress.doubt().unwrap();
+        let doubt = newcomer.node.kv().views().borrow().progress.doubt.clone();
+        let doubt = doubt.unwrap().reason().unwrap();
         assert!(doubt.contains("\"n1\" may be cut off"), "{doubt}");
         hosts.network.heal_all();
         until(|| is_sure(&newcomer)).await;

@@ -1,7 +1,7 @@
 //! Clients keep their answers when hosts do not come back. Virtual time.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
@@ -9,14 +9,23 @@ use hickory_proto::op::ResponseCode::{NXDomain, NoError, ServFail};
 use swim_catalog::{Catalog, Service, consul};
 use swim_cluster::swim_transport::{Direction, Faulty, Network, Protocol};
 use swim_cluster::{Node, Options};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tower_service::Service as _;
 
 use crate::doubt::{code, count_records};
+use crate::minority::split;
 use crate::storage::directory;
 use crate::support::{SECOND, address, until};
 
 const LIST: &str = "/v1/catalog/services";
+
+/// Follows the virtual time, so that the stored times of members do too.
+fn wall_clock() -> SystemTime {
+    thread_local! {
+        static START: (SystemTime, Instant) = (SystemTime::now(), Instant::now());
+    }
+    START.with(|(time, instant)| *time + instant.elapsed())
+}
 
 /// Hosts with data directories, of which the first is the seed.
 pub(crate) struct Hosts {
@@ -72,7 +81,7 @@ impl Hosts {
         let builder = Node::builder().name(&name).data_dir(&folder).join([address(1).to_string()]);
         let boot_epoch = 200 * self.starts + if self.ahead == Some(number) { 120 } else { 0 };
         let options = Options { boot_epoch, seed: Some(1), ..Options::default() };
-        let builder = builder.options(options).tolerate_pause(self.pause);
+        let builder = builder.options(options).tolerate_pause(self.pause).system_clock(wall_clock);
         let transport = Faulty::new(self.network.bind(address(number)).unwrap(), 1);
         if self.without_udp == Some(number) {
             transport.faults().block_protocol(Protocol::Udp, Direction::Both);
@@ -175,6 +184,33 @@ async fn lone_seed_waits_for_a_reboot() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn lone_seed_gives_no_short_list_of_targets() {
+    for is_removed in [false, true] {
+        let test = format!("lone-targets-{is_removed}");
+        let (mut hosts, [seed, _others @ ..]) = Hosts::cluster::<3>(&test, 5 * SECOND).await;
+        split(&hosts.network, 1, 3);
+        seed.stop().await;
+        let Host { node, catalog } = hosts.start(1).await;
+        // The members are still awaited at first, and then missing.
+        for seconds in [130, 400] {
+            sleep(seconds * SECOND).await;
+            assert!(catalog.error_of_targets(false).unwrap().ends_with("run swim force-leave"));
+            assert_eq!(catalog.error_of_targets(true), None);
+        }
+        if is_removed {
+            for name in ["n2", "n3"] {
+                node.force_leave(name, false).await.unwrap();
+            }
+        } else {
+            hosts.network.heal_all();
+            hosts.network.set_delay(address(1), SECOND / 5);
+        }
+        until(|| catalog.error_of_targets(false).is_none()).await;
+        assert_eq!(catalog.instances("web").len(), if is_removed { 1 } else { 3 });
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn survivor_knows_as_much_as_before() {
     let (mut hosts, [seed, second, third]) = Hosts::cluster("survivor", 5 * SECOND).await;
     tokio::join!(second.stop(), third.stop());
@@ -183,6 +219,7 @@ async fn survivor_knows_as_much_as_before() {
     let seed = hosts.start(1).await;
     assert!((10..=12).contains(&seed.seconds_until_lists().await));
     assert!(seed.catalog.summary().stale);
+    assert_eq!(seed.catalog.error_of_targets(false), None);
     let names = ["web.service.swim.", "n2.service.swim."];
     assert_eq!(names.map(|name| count_records(&seed.catalog, name)), [1, 1]);
     for unknown in ["other.service.swim.", "v2.web.service.swim."] {

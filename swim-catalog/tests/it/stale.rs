@@ -1,5 +1,7 @@
 //! Answers about a member whose latest services do not arrive, and after a stop. Virtual time.
 
+use std::time::Duration;
+
 use axum::body::Body;
 use axum::http::Request;
 use hickory_proto::op::{Edns, Message, Query};
@@ -11,6 +13,7 @@ use swim_cluster::swim_transport::{Direction, Faulty, Network, Protocol};
 use tokio::time::sleep;
 use tower_service::Service as _;
 
+use crate::minority::split;
 use crate::support::{SECOND, address, cluster, healthy, until};
 
 /// Returns whether Consul's API marks an answer as stale, and the index of that answer.
@@ -19,6 +22,14 @@ async fn ask_consul(catalog: &Catalog, path: &str) -> (bool, String) {
     let response = consul::router(catalog.clone()).call(request).await.unwrap();
     let header = |name| response.headers()[name].to_str().unwrap();
     (header("x-consul-knownleader") == "false", header("x-consul-index").to_owned())
+}
+
+/// Returns the age that Consul's API gives for the answer about a service.
+async fn age(catalog: &Catalog, service: &str) -> Duration {
+    let request = Request::get(format!("/v1/health/service/{service}")).body(Body::empty());
+    let response = consul::router(catalog.clone()).call(request.unwrap()).await.unwrap();
+    let millis = response.headers()["x-consul-lastcontact"].to_str().unwrap();
+    Duration::from_millis(millis.parse().unwrap())
 }
 
 fn is_stale_in_dns(catalog: &Catalog, service: &str) -> bool {
@@ -52,6 +63,8 @@ async fn only_answers_about_the_member_are_stale() {
     assert!(ask_consul(asked, "node/n4").await.1 > index_of_node);
     assert!(ask_consul(asked, "node/0880952f-07ab-1be9-5aa0-733055a98647").await.0, "n4 by its ID");
     assert_eq!(asked.stale_members(Some("db")), ["n4"]);
+    sleep(2 * SECOND).await;
+    assert_eq!([age(asked, "db").await.as_secs(), age(asked, "web").await.as_secs()], [2, 0]);
 
     assert!(asked.stale_members(Some("web")).is_empty() && !asked.summary().stale);
     assert!(!ask_consul(asked, "service/web").await.0 && !is_stale_in_dns(asked, "web"));
@@ -64,6 +77,24 @@ async fn only_answers_about_the_member_are_stale() {
     let woken = tokio::time::timeout(90 * SECOND, ask_consul(asked, &missing)).await;
     assert!(!woken.unwrap().0);
     until(|| !is_stale_in_dns(asked, "db")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn stale_answer_has_the_age_of_the_doubt() {
+    // The asked member is isolated, or has lost most members.
+    for near in [1, 2] {
+        let network = Network::new();
+        let (_nodes, catalogs) = cluster(&network, 5).await;
+        let asked = &catalogs[0];
+        split(&network, near, 5);
+        until(|| asked.summary().stale).await;
+        assert!(age(asked, "web").await > Duration::ZERO);
+        sleep(40 * SECOND).await;
+        assert_eq!(age(asked, "web").await.as_secs(), 40);
+        network.heal_all();
+        until(|| !asked.summary().stale).await;
+        assert_eq!(age(asked, "web").await, Duration::ZERO);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -502,6 +502,11 @@ class Availability(unittest.TestCase):
     def test_doubt_needs_a_reason(self) -> None:
         self.assertEqual(kinds(answer(10, error="doubt")), ["no answer"])
 
+    def test_error_for_a_lost_service_needs_half_of_the_members(self) -> None:
+        error = dataclasses.replace(answer(10, service="db", error="doubt"), is_stale=True)
+        self.assertEqual(kinds(error, Fault(0, 20, "cut", ["a", "b"])), [])
+        self.assertEqual(kinds(error, Fault(0, 20, "cut", ["a"])), ["no answer"])
+
     def test_only_a_full_disk_prevents_a_start(self) -> None:
         failed = Exit(5, "a", "No space left on device")
         self.assertEqual(kinds(failed), ["agent ends"])

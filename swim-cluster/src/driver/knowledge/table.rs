@@ -32,19 +32,24 @@
 //!
 //! **Row 6: A seed finds nobody, and has given up.** Clients get the seed's own healthy instances,
 //! or else the last known ones of dead members. For an unknown name, DNS gives an error, and
-//! Consul's API an empty answer. The lists have the seed's own instances.
+//! Consul's API an empty answer. The lists have the seed's own instances. Prometheus cannot see the
+//! mark, so it gets an error while a member is missing, unless it asks for the absent members too.
 //!
 //! **Row 7: The agent has been isolated for a minute, or for a longer `tolerate_pause`.** DNS and
 //! `?passing` give only the agent's own instances, if one fits. Otherwise the agent answers from
 //! the data that it has. The lists have the data that the agent has.
 //!
-//! **Row 8: The agent has lost most of its members at once.** Clients get the instances of the
-//! live members, and all lists, marked as stale. `minority.rs` has the rule.
+//! **Row 8: The agent has lost half of its members at once, and at least two.** Clients get the
+//! instances of the live members, and all lists, marked as stale. DNS gives an error for a service
+//! that a lost member had and no live member has. `losses` has the rule.
 //!
 //! **Row 9: The agent has started beside a peer that is in rows 3 to 8, or withholds members.** If
 //! that peer awaits members, row 3 applies for up to 2 s more than an own wait. Otherwise, and
 //! afterwards, all answers are marked as stale. Both end with the peer's doubt, or when a peer that
 //! knows the cluster has none. The rules are in `standing.rs` of `swim-kv`.
+//!
+//! **Row 10: A new seed has started a cluster while another seed is silent.** Clients get the
+//! seed's own instances, and all lists, marked as stale. For an unknown name, DNS gives an error.
 //!
 //! # The terms of the table
 //!

@@ -20,6 +20,17 @@ def _doubtful(facts: Facts, agent: str) -> Spans:
     return Spans((at, end) for at in starts for start, end in troubled if start <= at <= end)
 
 
+def _is_about_lost_member(facts: Facts, answer: Answer | Listing) -> bool:
+    """An agent that has lost half of its members gives an error in DNS for their services."""
+    if not isinstance(answer, Answer) or answer.client != "dns" or not answer.is_stale:
+        return False
+    agents = set(facts.plan.agents)
+    touched = {it for it in agents if facts.touched[it].overlaps(answer.at, answer.until)}
+    lost = agents - {answer.agent} if answer.agent in touched else touched
+    has_service = any(it.member in lost for it in facts.plan.instances_of(answer.service))
+    return has_service and len(lost) >= max(2, len(agents) / 2)
+
+
 def check(facts: Facts) -> Iterator[Violation]:
     hindered = {agent: spans.extended(SPREAD) for agent, spans in facts.hindered.items()}
     doubtful = {agent: _doubtful(facts, agent) for agent in facts.plan.agents}
@@ -30,6 +41,8 @@ def check(facts: Facts) -> Iterator[Violation]:
             yield Violation("no answer", *time, agent, agent, text, "api")
     for answer in facts.history.of(Answer) + facts.history.of(Listing):
         agent, time = answer.agent, (answer.at, answer.until)
+        if answer.error == "doubt" and _is_about_lost_member(facts, answer):
+            continue
         excused = doubtful[agent] if answer.error == "doubt" else hindered[agent]
         if answer.error and not excused.overlaps(*time):
             text = f"the {answer.client} client of {agent} gets an error: {answer.error}"

@@ -290,7 +290,7 @@ pub(crate) fn describe() -> Operation {
 /// Returns the field `doubt`.
 #[cfg(feature = "kv")]
 fn doubt(kv: &swim_cluster::kv::Kv) -> Option<String> {
-    kv.views().borrow().progress.doubt()
+    kv.views().borrow().progress.doubt.as_ref()?.reason()
 }
 
 /// Returns the fields `kv_lag_ms` and `members_stale`.

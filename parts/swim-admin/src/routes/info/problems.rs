@@ -159,7 +159,9 @@ fn add_warnings(info: &InfoBody, affected: &Affected, problems: &mut Vec<Problem
         );
         problems.push(warning("this agent has met no member, and other seeds are silent", note));
     }
-    if let Some(why) = &info.doubt {
+    // These two causes of a doubt are problems of their own.
+    let is_explained = info.isolated.is_some() || !info.silent_seeds.is_empty();
+    if !is_explained && let Some(why) = &info.doubt {
         let note = format!("answers are marked as stale, because {why}");
         problems.push(warning("this agent may reach only a part of its cluster", note));
     }
@@ -287,6 +289,14 @@ mod tests {
         let doubt = (Warning, "this agent may reach only a part of its cluster");
         assert_problems(&info, &[(Failure, "3 members dead"), doubt]);
         assert_eq!(find(&info)[1].note, "answers are marked as stale, because why");
+    }
+
+    #[test]
+    fn doubt_of_silent_seeds_is_one_problem() {
+        let (doubt, silent_seeds) = (Some("why".to_owned()), vec!["b".to_owned()]);
+        let info = InfoBody { doubt, silent_seeds, ..cluster(0, 0, 0) };
+        let expected = (Warning, "this agent has met no member, and other seeds are silent");
+        assert_problems(&info, &[expected]);
     }
 
     #[test]

@@ -40,6 +40,7 @@ pub(crate) fn describe_targets() -> Operation {
         .error(400, "`agents` is set without `port`, and this API listens on a Unix socket.")
         .error(503, "The agent has not joined, or has not fetched the services of the others yet.")
         .error(503, "The agent awaits members after its restart, or has left.")
+        .error(503, "The agent has restarted and found no member, and `absent` is not set.")
 }
 
 /// Responds in the format of Prometheus's `http_sd`. After an error, Prometheus keeps its targets.
@@ -54,9 +55,9 @@ pub(crate) async fn targets(
     if absent && !agents {
         return Err(ApiError::bad_request("absent: it needs agents to be true"));
     }
-    let (error, members) = (catalog.error_of_lists(), admin.node.members());
+    let (error, members) = (catalog.error_of_targets(absent), admin.node.members());
     if let Some(error) = error {
-        return Err(ApiError::busy(error.to_string()));
+        return Err(ApiError::busy(error));
     } else if !members.local().state.is_live() {
         return Err(ApiError::busy("this agent has left its cluster"));
     }

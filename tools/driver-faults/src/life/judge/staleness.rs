@@ -2,7 +2,7 @@
 
 use super::agent::Agent;
 use super::table::{EXCHANGE_TIME, JOIN_TIME, SLACK, Situation};
-use crate::life::history::Sample;
+use crate::life::history::{Question, Sample};
 use crate::plan::Member;
 
 pub(super) fn check(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
@@ -23,7 +23,8 @@ pub(super) fn check_isolated(agent: Agent<'_>, sample: &Sample) -> Option<(&'sta
         .then(|| ("isolation without a mark", format!("{question:?} is not stale")))
 }
 
-/// A new seed that finds only silence marks its answers. It stays ready, and gives no errors.
+/// A new seed that finds only silence marks its answers. It stays ready, and only DNS gives errors:
+/// for each service that the seed does not have.
 pub(super) fn check_new_seed(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
     if agent.situation() != Situation::LoneSeed || agent.has_restarted() || !has_silent_seed(agent)
     {
@@ -32,7 +33,14 @@ pub(super) fn check_new_seed(agent: Agent<'_>, sample: &Sample) -> Option<(&'sta
     if let Some((question, _)) = sample.answered().find(|(_, answer)| !answer.is_stale) {
         return Some(("silent seed without a mark", format!("{question:?} is not stale")));
     }
-    let is_serving = sample.is_ready && sample.answered().count() == sample.answers.len();
+    let needs_error = |question: Question| {
+        matches!(question, Question::Dns(_)) && !question.is_about(agent.life.member)
+    };
+    if let Some((question, _)) = sample.answered().find(|(question, _)| needs_error(*question)) {
+        return Some(("denial by DNS of a new seed", format!("{question:?} is no error")));
+    }
+    let is_serving = sample.is_ready
+        && sample.answers.iter().all(|(it, answer)| answer.is_some() || needs_error(*it));
     (!is_serving && agent.time_awake() > JOIN_TIME + SLACK)
         .then(|| ("new seed does not serve", "it is not ready, or gives an error".to_owned()))
 }

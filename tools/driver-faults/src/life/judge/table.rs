@@ -7,6 +7,8 @@ use crate::plan::{Millis, SECOND};
 
 /// A restarted agent that finds nobody gives its own instances after this time.
 pub(super) const JOIN_TIME: Millis = 10 * SECOND;
+/// Time for the keys of a lost member that has returned.
+pub(super) const RETURN_TIME: Millis = 3 * SECOND;
 /// Allowance for a timer, which may wait for the next protocol period.
 pub(super) const SLACK: Millis = 3 * SECOND;
 /// Allowance for an exchange with a random peer. Idle members compare their keys every 12 s.
