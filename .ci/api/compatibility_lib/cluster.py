@@ -45,7 +45,8 @@ class Cluster:
         """Waits until the condition holds on each of these agents."""
         for agent in among:
             try:
-                wait(f"{agent.name} sees that {what}", partial(condition, agent))
+                # An agent that has just started gives errors for the keys of the others.
+                wait(f"{agent.name} sees that {what}", partial(condition, agent), ignore=(Failure,))
             except Failure as failure:
                 raise Failure(f"{failure}. It reports {agent.states()}") from None
 

@@ -6,7 +6,8 @@ use std::fs;
 use serde_json::json;
 
 use crate::common::{
-    Agent, Process, assert_fails, directory, handler_table, quoted, stderr, until,
+    Agent, Process, assert_fails, directory, free_port, handler_table, quoted, stderr, stdout,
+    until,
 };
 
 #[test]
@@ -78,4 +79,32 @@ fn handler_added_by_a_reload_gets_the_keys_that_exist() {
     fs::write(&config, table("first") + &table("second")).unwrap();
     agent.process.signal(rustix::process::Signal::HUP);
     until("only the second has run", || read() == "first k\nsecond k\n");
+}
+
+#[test]
+fn unjoined_agent_denies_no_key_or_service() {
+    let seed_address = format!("127.0.0.1:{}", free_port());
+    let agent = Agent::start("new", &["--join", &seed_address]);
+    assert_eq!(agent.get("/v1/kv?member=new")["total"], 0);
+    agent.ok(&["kv", "set", "own", "1"]);
+    assert_eq!(agent.ok(&["kv", "get", "new", "own"]), "1");
+    for args in [&["kv", "list"][..], &["kv", "list", "--member=seed"], &["services", "db"]] {
+        assert_fails(&agent.run(args), 1, "its cluster");
+    }
+    agent.ok(&["services", "list"]);
+
+    let seed = Agent::start("seed", &["--bind", &seed_address]);
+    seed.ok(&["kv", "set", "shard", "7"]);
+    until("it has the key", || stdout(&agent.run(&["kv", "list"])).contains("shard"));
+    assert!(agent.get("/v1/kv")["stale"].is_null());
+}
+
+#[test]
+fn list_of_keys_has_the_mark_of_its_agent() {
+    let [a, b, c] = Agent::group(["a", "b", "c"], &[]);
+    a.until_synced();
+    drop((b, c));
+    until("the list is marked", || a.get("/v1/kv")["stale"] == true);
+    assert!(stderr(&a.run(&["kv", "list"])).contains("may reach only a part of its cluster"));
+    assert!(a.get("/v1/kv?member=a")["stale"].is_null());
 }

@@ -1,6 +1,7 @@
 //! `/v1/kv`: the keys and values of all members.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
@@ -12,19 +13,22 @@ use futures_util::{StreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use swim_cluster::internal::StoreError;
+use swim_cluster::internal::{Knowledge, StoreError};
 use swim_cluster::kv::{Copies, KvError, MAX_KEY, MAX_VALUE, Update, WriteError};
 use swim_util::json::JsonText;
+use tokio::time::timeout;
 
 use crate::body::{LargeBody, Parameters};
 use crate::openapi::Operation;
 use crate::payload::PayloadBody;
 use crate::response::{EndOfInput, chunked_json, event_stream, json_list, off_thread};
 use crate::routes::events::too_many_streams;
-use crate::{ApiError, Shared};
+use crate::{Admin, ApiError, Shared};
 
 /// Begins the keys that only the agent writes, such as its services.
 const RESERVED: &str = "swim.";
+/// Time for which a read waits for the first fetch, which ends a moment after the agent is ready.
+const FETCH_WAIT: Duration = Duration::from_secs(1);
 
 /// A key of a member. It has no value if it was removed.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -63,6 +67,10 @@ pub struct EntriesBody {
     pub entries: Vec<EntryBody>,
     /// The number of entries without `limit`.
     pub total: usize,
+    /// Whether the agent may reach only a part of its cluster, so that the keys of other members may
+    /// be old or missing. `GET /v1/info` has the cause.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stale: bool,
     /// The selected members whose latest keys do not arrive. Their entries are old or missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stale_members: Vec<String>,
@@ -142,6 +150,7 @@ pub(crate) fn describe_list() -> Operation {
     Operation::new("kv", "listEntries", "List the keys and values of all members")
         .query::<Selection>()
         .json::<EntriesBody>("The selected entries, from the copies that this agent has.")
+        .error(503, "The agent has not fetched the keys of the selected members yet.")
 }
 
 /// Responds with the selected keys and their values.
@@ -149,13 +158,41 @@ pub(crate) async fn list(
     State(admin): Shared,
     Parameters(selection): Parameters<Selection>,
 ) -> Result<Response, ApiError> {
+    let kv = admin.node.kv();
+    let is_own = selection.member.as_deref() == Some(admin.node.name());
+    let has_copy = selection.member.as_ref().is_some_and(|member| kv.of(member).is_some());
+    if !is_own && !has_copy {
+        require_fetch(&admin).await?;
+    }
     let awaited = super::health::awaited_members(&admin).await;
-    let copies = admin.node.kv().all();
-    chunked_json(off_thread(move || entries(&copies, selection, awaited)).await?).await
+    let (progress, copies) = (kv.views().borrow().progress.clone(), kv.all());
+    let is_stale = !is_own && progress.is_stale();
+    chunked_json(off_thread(move || entries(&copies, selection, is_stale, awaited)).await?).await
+}
+
+/// Fails if a list would lack the keys of the other members, and could not name them as awaited.
+async fn require_fetch(admin: &Admin) -> Result<(), ApiError> {
+    let mut views = admin.node.kv().views();
+    let fetch = views.wait_for(|view| {
+        let is_awaiting = view.progress.knowledge == Knowledge::Awaiting;
+        view.progress.is_synced || is_awaiting && view.members.awaits_members()
+    });
+    let has_ended = timeout(FETCH_WAIT, fetch).await.is_ok();
+    // A node without keys and values never fetches any.
+    if has_ended || admin.node.kv().stats().await.is_err() {
+        return Ok(());
+    }
+    let Some(cause) = views.borrow().progress.error.clone() else { return Ok(()) };
+    Err(ApiError::busy(format!("this agent has not fetched the keys of the others yet: {cause}")))
 }
 
 /// Returns the text of an [`EntriesBody`].
-fn entries(copies: &Copies, selection: Selection, awaited: Vec<String>) -> JsonText {
+fn entries(
+    copies: &Copies,
+    selection: Selection,
+    is_stale: bool,
+    awaited: Vec<String>,
+) -> JsonText {
     let selected = copies.iter().filter(|(member, _)| selection.has(member));
     let members: Vec<_> = selected.map(|(name, keys)| (name.to_owned(), keys.clone())).collect();
     let stale = Vec::from_iter(copies.stale().filter(|it| selection.has(it)).map(str::to_owned));
@@ -174,6 +211,7 @@ fn entries(copies: &Copies, selection: Selection, awaited: Vec<String>) -> JsonT
     JsonText::object(
         [("entries", entries), ("total", JsonText::raw(total.to_string()))]
             .into_iter()
+            .chain(is_stale.then(|| ("stale", JsonText::raw("true".to_owned()))))
             .chain(lists),
     )
 }

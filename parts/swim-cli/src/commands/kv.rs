@@ -173,6 +173,12 @@ fn payload(entry: &EntryBody) -> PayloadBody {
 }
 
 fn table(body: &EntriesBody) -> String {
+    if body.stale && body.awaited_members.is_empty() {
+        failure::print_stderr(
+            "warning: the agent may reach only a part of its cluster, so the keys of others may be \
+             old or missing; see `swim info`",
+        );
+    }
     warn_of_awaited(&body.awaited_members);
     warn_of_stale(&body.stale_members);
     let row = |entry: &EntryBody| {

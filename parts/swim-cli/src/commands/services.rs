@@ -57,8 +57,12 @@ pub(crate) fn run(Args { selection, object, client }: &Args) -> Result<(), Failu
 const TO_CHANGE: &str = "`swim service add` and `swim service rm` change services";
 
 fn exists(name: &str, client: &Client) -> Result<bool, Failure> {
-    let answer = client.get("/v1/services", &[("name", name.to_owned())])?;
-    Ok(has_service(&answer.parse()?))
+    match client.get("/v1/services", &[("name", name.to_owned())]) {
+        Ok(answer) => Ok(has_service(&answer.parse()?)),
+        // An agent that has not joined denies no name, but lists its own services.
+        Err(Failure::Failed(_)) => Ok(false),
+        Err(failure) => Err(failure),
+    }
 }
 
 /// Returns whether the service that a request has named exists.

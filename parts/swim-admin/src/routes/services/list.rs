@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::State;
@@ -24,6 +25,8 @@ use crate::response::{chunked_json, json_list, off_thread};
 use crate::routes::health;
 use crate::{Admin, ApiError, Shared};
 
+/// Time for which an unknown name waits for the first fetch, which ends a moment after the join.
+const FETCH_WAIT: Duration = Duration::from_secs(1);
 /// Maximum number of tags in a selection.
 const MAX_TAGS: usize = 64;
 /// Maximum number of problems in a list of services.
@@ -141,6 +144,7 @@ pub(crate) fn describe_list() -> Operation {
         .query::<Selection>()
         .parameter("query", "tag", "Tags that an instance must all have, in any case.", tags)
         .json::<ServicesBody>("The selected instances, and their counts by service.")
+        .error(503, "The agent lacks the service `name`, and has not fetched those of the others.")
 }
 
 pub(crate) async fn list(
@@ -171,6 +175,11 @@ async fn listed(admin: Arc<Admin>, grant: Grant, uri: Uri) -> Result<Response, A
         return Err(ApiError::bad_request(message));
     }
     let catalog = catalog(&admin)?.clone();
+    // As in DNS, an agent that has not fetched the services denies none.
+    let is_unknown = name.is_some() && catalog.listings(name.as_deref()).next().is_none();
+    if is_unknown && let Some(error) = catalog.error_of_fetch(FETCH_WAIT).await {
+        return Err(ApiError::busy(error.to_string()));
+    }
     let (summary, found) = (catalog.summary(), catalog.listings(name.as_deref()));
     let lost = catalog.lost_listings(name.as_deref());
     let dead = catalog.dead_listings(name.as_deref());
