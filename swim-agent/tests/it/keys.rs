@@ -208,6 +208,19 @@ fn sighup_reloads_sealing_and_keys_or_changes_nothing() {
 }
 
 #[test]
+fn reload_names_only_a_changed_keyring() {
+    let place = directory("named-reload");
+    let ((ring, _), (new, _)) = (key(&place, "ring"), key(&place, "new"));
+    let agent = Agent::start("a", &["--keyring-file", &ring]);
+    let [old, new] = [&ring, &new].map(|path| fs::read_to_string(path).unwrap());
+    for text in [format!("{old}{new}"), format!("{new}{old}"), new] {
+        assert_eq!(agent.json(&["reload"])["applied"], json!([]));
+        fs::write(&ring, text).unwrap();
+        assert_eq!(agent.json(&["reload"])["applied"], json!(["keyring_file"]));
+    }
+}
+
+#[test]
 fn cluster_enables_encryption_step_by_step() {
     let place = directory("migration");
     let (ring, _) = key(&place, "ring");

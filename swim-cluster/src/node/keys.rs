@@ -76,7 +76,7 @@ impl Node {
     /// The node has no keys, or the file is invalid or accessible to all users. Nothing has
     /// changed.
     pub async fn reload_keys(&self, mode: Mode) -> Result<(), KeysError> {
-        self.read_keys().await?.apply(mode)
+        self.read_keys().await?.apply(mode).map(drop)
     }
 
     /// The first half of [`reload_keys`](Self::reload_keys), for a reload of several settings.

@@ -20,8 +20,8 @@ pub type ReloadRequest = oneshot::Sender<Result<ReloadBody, String>>;
 pub struct ReloadBody {
     /// The first path of `--config`. Without one, that of the keyring, certificate or token.
     pub file: String,
-    /// Keys of the settings that this reload has changed. The files with keys and certificates are
-    /// read again even if their settings are not listed.
+    /// Keys of the settings that have changed since the last reload, and now apply. A file with
+    /// new keys, tokens or certificates counts as a change of its setting.
     pub applied: Vec<String>,
     /// Keys of the settings that differ from those of the start, and apply at the next one.
     pub needs_restart: Vec<String>,

@@ -24,6 +24,10 @@ impl Tls {
         match *self {}
     }
 
+    pub(crate) fn changed_files(&self, _: &Self) -> Vec<String> {
+        match *self {}
+    }
+
     pub(crate) fn check_name(&self, _: &str) -> Result<(), String> {
         match *self {}
     }

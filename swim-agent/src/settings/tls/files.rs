@@ -55,6 +55,17 @@ struct Contents {
 type Bytes = Arc<dyn AsRef<[u8]> + Send + Sync>;
 
 impl Contents {
+    /// Returns the key of each setting, and the bytes of its file if that was read.
+    fn by_key(&self) -> [(&'static str, Option<&[u8]>); 4] {
+        let files = [
+            ("tls_ca", Some(&self.ca)),
+            ("tls_cert", Some(&self.cert)),
+            ("tls_key", Some(&self.key)),
+            ("tls_crl", self.crl.as_ref()),
+        ];
+        files.map(|(key, read)| (key, read.and_then(|it| it.as_deref().ok()).map(AsRef::as_ref)))
+    }
+
     /// Returns each mix of these contents with `old` ones, beginning with the fewest old parts. An
     /// error does not show which file is wrong: it may be the certificate or its authority.
     fn mixes(&self, old: &Self) -> [Self; 6] {
@@ -153,6 +164,12 @@ impl Tls {
     /// Returns the error for a member whose name the certificate does not prove.
     pub(crate) fn name_error(&self, name: &str) -> String {
         format!("tls_cert: {}", self.sources.other_name(name, &self.identity))
+    }
+
+    /// Returns the keys of the settings whose files have other contents than in `former`.
+    pub(crate) fn changed_files(&self, former: &Self) -> Vec<String> {
+        let both = self.contents.by_key().into_iter().zip(former.contents.by_key());
+        both.filter(|(new, old)| new != old).map(|((key, _), _)| key.to_owned()).collect()
     }
 
     /// Checks that the files are valid for the running member with this name.

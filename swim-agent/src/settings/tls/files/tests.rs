@@ -34,14 +34,13 @@ fn write(sources: &Sources, ca: &CertifiedIssuer<'_, KeyPair>, revoked: u64) {
     fs::write(sources.crl.as_ref().unwrap(), list.signed_by(ca).unwrap().der()).unwrap();
 }
 
-#[test]
-fn invalid_file_blocks_no_other_file() {
-    let dir = tempfile::tempdir().unwrap();
+/// Returns the settings of new files, and their authority.
+fn valid_files(dir: &Path) -> (Tls, CertifiedIssuer<'static, KeyPair>) {
     let sources = Sources {
-        ca: dir.path().join("tls_ca"),
-        cert: dir.path().join("tls_cert"),
-        key: dir.path().join("tls_key"),
-        crl: Some(dir.path().join("tls_crl")),
+        ca: dir.join("tls_ca"),
+        cert: dir.join("tls_cert"),
+        key: dir.join("tls_key"),
+        crl: Some(dir.join("tls_crl")),
         names: NameRule::Full,
         allowed: Vec::new(),
         revoked: Vec::new(),
@@ -53,7 +52,25 @@ fn invalid_file_blocks_no_other_file() {
     write(&sources, &ca, 1);
     let contents = sources.read();
     let identity = sources.identity(&contents, None).unwrap();
-    let mut tls = Tls { sources, mode: Mode::Require, has_watch_port: true, contents, identity };
+    (Tls { sources, mode: Mode::Require, has_watch_port: true, contents, identity }, ca)
+}
+
+#[test]
+fn only_changed_files_are_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut tls, ca) = valid_files(dir.path());
+    let start = tls.clone();
+    tls.read_again("a").unwrap();
+    assert!(tls.changed_files(&start).is_empty());
+    write(&tls.sources, &ca, 2);
+    tls.read_again("a").unwrap();
+    assert_eq!(tls.changed_files(&start), ["tls_cert", "tls_key", "tls_crl"]);
+}
+
+#[test]
+fn invalid_file_blocks_no_other_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut tls, ca) = valid_files(dir.path());
     for file in ["tls_crl", "tls_cert", "tls_key", "tls_ca"] {
         for is_missing in [false, true] {
             write(&tls.sources, &ca, 2);
