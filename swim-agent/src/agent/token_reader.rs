@@ -1,27 +1,35 @@
-//! Reads the token files again when a request asks for it.
+//! Reads the token files again: when a request asks for it, and regularly.
 //!
 //! The reading has a thread of its own, and there is at most one. A disk that hangs thus stops
 //! neither requests nor reloads.
+
+use std::time::Duration;
 
 use swim_admin::{Access, Rereading};
 use swim_cli::output::printable;
 use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 
 use crate::settings::Settings;
-use crate::settings::tokens::TokenFiles;
+use crate::settings::tokens::{PendingChanges, Reading, TokenFiles};
 
-/// Gives the tokens, and the warnings.
-type Reading = blocking::Task<(TokenFiles, Vec<String>)>;
+/// Longest pause between two readings. An open stream sends no request, and a thief may wait until
+/// the agent is idle. With the grace of a changed file, a removed token ends within 18 s.
+const PERIOD: Duration = Duration::from_secs(4);
 
 pub(super) struct TokenReader {
+    access: watch::Sender<Access>,
     requests: Rereading,
-    /// The reading under way, and the tokens from before it.
-    reading: Option<(Reading, TokenFiles)>,
-    /// Those of the last reading, which are not repeated.
-    warnings: Vec<String>,
+    reading: Option<blocking::Task<Reading>>,
+    /// Whether requests wait for the reading under way.
+    is_requested: bool,
+    next_reading: Instant,
+    pending: PendingChanges,
+    /// Those of the last reading, which are not logged again.
+    problems: Vec<String>,
 }
 
 impl TokenReader {
@@ -29,33 +37,53 @@ impl TokenReader {
     pub(super) fn new(access: &watch::Sender<Access>) -> Self {
         let requests = Rereading::default();
         access.send_modify(|access| access.rereading = Some(requests.clone()));
-        Self { requests, reading: None, warnings: Vec::new() }
+        Self {
+            access: access.clone(),
+            requests,
+            reading: None,
+            is_requested: false,
+            next_reading: Instant::now() + PERIOD,
+            pending: PendingChanges::default(),
+            problems: Vec::new(),
+        }
     }
 
-    /// Returns the tokens of the next reading. Apply them, and call [`finish`](Self::finish).
+    /// Returns the tokens after the next reading. Apply them, and call [`finish`](Self::finish).
     /// Cancel safe.
     pub(super) async fn next(&mut self, applied: &Settings) -> TokenFiles {
-        if self.reading.is_none() {
-            self.requests.wanted().await;
-            let files = applied.token_files();
-            let task = blocking::try_spawn(&Handle::current(), move || files.read_again());
-            // Without a thread, a later request tries again.
-            self.reading = task.ok().map(|task| (task, applied.token_files()));
-        }
         let known = applied.token_files();
-        let Some((task, before)) = &mut self.reading else { return known };
-        // A reload that has changed the tokens meanwhile has the newer ones.
-        let read = task.await.ok().filter(|_| *before == known);
-        self.reading = None;
-        let Some((files, warnings)) = read else { return known };
-        for warning in warnings.iter().filter(|it| !self.warnings.contains(it)) {
-            warn!("{}", printable(warning));
+        if self.reading.is_none() {
+            self.is_requested = tokio::select! {
+                biased;
+                () = self.requests.wanted() => true,
+                () = sleep_until(self.next_reading), if known.iter().next().is_some() => false,
+            };
+            self.next_reading = Instant::now() + PERIOD;
+            let files = known.clone();
+            // Without a thread, the next reading tries again.
+            self.reading = blocking::try_spawn(&Handle::current(), move || files.read_again()).ok();
         }
-        self.warnings = warnings;
-        files
+        let Some(task) = &mut self.reading else { return known };
+        // A reload that has changed the tokens meanwhile has the newer ones.
+        let read = task.await.ok().filter(|read| read.known == known);
+        self.reading = None;
+        let Some(read) = read else { return known };
+        for problem in read.problems.iter().filter(|it| !self.problems.contains(it)) {
+            warn!("{}", printable(problem));
+        }
+        self.problems.clone_from(&read.problems);
+        self.pending.settle(&read, self.is_requested, Instant::now().into_std())
     }
 
+    /// Shows the problems of the last reading, and lets the waiting requests go on.
     pub(super) fn finish(&self) {
-        self.requests.finish();
+        // No right changes, so the open streams need not wake up.
+        self.access.send_if_modified(|access| {
+            access.token_problems.clone_from(&self.problems);
+            false
+        });
+        if self.is_requested {
+            self.requests.finish();
+        }
     }
 }

@@ -114,6 +114,8 @@ pub(crate) fn path(path: &Path) -> Result<PathBuf, String> {
 pub(crate) struct TokenFile {
     pub(crate) tokens: Vec<Token>,
     pub(crate) path: PathBuf,
+    /// False for a pipe, which is read only once.
+    pub(crate) is_regular: bool,
 }
 
 impl TokenFile {
@@ -128,7 +130,10 @@ impl TokenFile {
     }
 
     fn new(tokens: Vec<Token>, path: &Path) -> Result<Self, String> {
-        Ok(Self { tokens, path: std::path::absolute(path).map_err(|error| error.to_string())? })
+        let path = std::path::absolute(path).map_err(|error| error.to_string())?;
+        // A file that has just been deleted must not pass for a pipe.
+        let is_regular = path.metadata().ok().is_none_or(|it| it.is_file());
+        Ok(Self { tokens, path, is_regular })
     }
 
     pub(crate) fn overlaps(&self, other: &Self) -> bool {

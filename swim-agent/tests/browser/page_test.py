@@ -1,8 +1,6 @@
 """Tests of the page on the admin port in a real browser: contents and behaviour."""
 
 import datetime
-import os
-import tempfile
 import threading
 import unittest
 import urllib.request
@@ -294,11 +292,8 @@ class Events(PageTest):
 class Token(PageTest):
     def test_token_is_requested_once_per_tab(self):
         self.expected_lines = [r"status of 401"]
-        with tempfile.NamedTemporaryFile("w") as file:
-            file.write("s3cret\n")
-            file.flush()
-            os.chmod(file.name, 0o600)
-            a = self.agent("a", "--http-token-file", file.name)
+        token = self.lab.secret_file("token", "s3cret\n")
+        a = self.agent("a", f"--http-token-file={token}")
         self.driver.get(a.url)
         until("the token is asked for", lambda: self.one("#token-dialog").is_displayed())
         self.picture("token")

@@ -219,7 +219,7 @@ fn missing_file_restores_no_replaced_token() {
     write_token(&folder, "token", "second");
     assert_eq!(reload("first"), 200);
     fs::remove_file(path).unwrap();
-    assert_eq!(["second", "first", "second"].map(reload), [200, 401, 200]);
+    assert_eq!(["second", "first", "second"].map(reload), [409, 401, 409]);
 }
 
 const OLD: &str = "old-0123456789abcdef";
@@ -274,11 +274,29 @@ fn replaced_token_needs_no_reload() {
         site.metrics();
         site.agent.process.stderr().contains("applied the new tokens of http_service_token_file")
     });
-    assert_eq!(["service", NEW, "read"].map(|it| site.accepts(it)), [false, true, true]);
+    assert_eq!(["service", NEW].map(|it| site.accepts(it)), [false, true]);
     // This returns only if the stream has ended.
     read_all(stream);
-    site.agent.until_log("http_read_token_file: the file is empty; its former tokens stay valid");
-    assert_eq!((site.reload(), site.accepts("read")), (200, false));
+    let reloaded = read_all(send(&site.http, "POST /v1/reload", "full", ""));
+    assert!(reloaded.contains("http_service_token_file") && !site.accepts("read"), "{reloaded}");
+}
+
+#[test]
+fn token_in_no_file_ends_without_a_request() {
+    let site = Site::start("rights-revoked", "");
+    let mut stream = send(&site.http, "GET /v1/events", "service", "");
+    assert_eq!(read_status(&mut stream), 200);
+    for (key, text) in [("http_service_token_file", NEW), ("http_read_token_file", "read")] {
+        let path = site.folder.join(key);
+        fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
+        fs::write(path, format!("\n{text}")).unwrap();
+    }
+    site.agent.until_log("applied the new tokens of http_service_token_file");
+    // This returns only if the stream has ended.
+    read_all(stream);
+    let accepted = ["service", NEW, "", "read", "full"].map(|it| site.accepts(it));
+    assert_eq!(accepted, [false, false, false, true, true]);
+    assert!(site.info("http_token_file").contains("http_service_token_file: all users can"));
 }
 
 #[test]

@@ -25,6 +25,8 @@ pub struct Access {
     pub any_host: bool,
     /// The requests that these rules, and those before them, have refused.
     pub refusals: Refusals,
+    /// Each token file that the last reading could not use, with the reason and the effect.
+    pub token_problems: Vec<String>,
     /// Set if the tokens are in files that can be read again.
     pub rereading: Option<Rereading>,
 }

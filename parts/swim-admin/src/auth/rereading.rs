@@ -1,4 +1,4 @@
-//! Lets requests ask for a new reading of the token files, so that an idle agent reads nothing.
+//! Lets requests ask for a new reading of the token files, so that a new token works at once.
 
 use std::time::Duration;
 

@@ -156,9 +156,12 @@ pub struct InfoBody {
     pub data_dir_problems: Vec<String>,
     /// Each address of a listener that is not bound yet, with the reason. The agent keeps trying.
     pub unbound_addresses: Vec<String>,
-    /// Why the last reload has failed, until one succeeds. Replaced tokens may still be valid, and
-    /// the next start may fail. Only a client with all rights gets the details.
+    /// Why the last reload has failed, until one succeeds. The next start may fail too. Only a
+    /// client with all rights gets the details.
     pub failed_reload: Option<String>,
+    /// Each token file that the agent cannot use, with the reason and the effect on its tokens.
+    #[serde(default)]
+    pub token_problems: Vec<String>,
     /// Each event handler that has failed for a key or an instance, until its retries succeed.
     pub failing_handlers: Vec<String>,
     /// true if this client is another user than root or the agent's, and the agent has no tokens.
@@ -398,6 +401,7 @@ pub(crate) async fn info(
         data_dir_problems: info.disk_problems,
         unbound_addresses: admin.settings.unbound.problems(),
         failed_reload: failed_reload(&admin, grant.right),
+        token_problems: admin.settings.access.borrow().token_problems.clone(),
         failing_handlers: admin.handlers.retries().into_keys().collect(),
         restricted: grant.is_restricted(),
         #[cfg(feature = "catalog")]

@@ -136,6 +136,9 @@ fn add_failures(info: &InfoBody, affected: &Affected, problems: &mut Vec<Problem
     if let Some(why) = &info.failed_reload {
         problems.push(failure("the last reload has failed", why));
     }
+    if !info.token_problems.is_empty() {
+        problems.push(failure("a token file cannot be used", info.token_problems.join("; ")));
+    }
     for handler in &info.failing_handlers {
         let note = "it will run again; the agent's log has the error";
         problems.push(failure(format!("event handler {handler} has failed"), note));

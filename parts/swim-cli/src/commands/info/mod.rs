@@ -269,6 +269,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
             list_or(&info.data_dir_problems, "; ", "no problem"),
         ),
         ("failed reload", "failed_reload", list_or(info.failed_reload.as_slice(), "", "no")),
+        ("token files", "token_problems", list_or(&info.token_problems, "; ", "no problem")),
         ("failing handlers", "failing_handlers", list_or(&info.failing_handlers, "; ", "none")),
         ("unbound addresses", "unbound_addresses", list_or(&info.unbound_addresses, "; ", "none")),
         ("members awaited", "members_awaited", missing_members(&info.members_awaited)),

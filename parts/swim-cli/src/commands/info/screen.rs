@@ -88,6 +88,7 @@ fn groups(info: &InfoBody, tls_mode: Option<&str>, left_out: &[&str]) -> [String
         ("lag of keys", info.kv_lag_ms >= NOTABLE_LAG_MS),
         ("data directory", !info.data_dir_problems.is_empty()),
         ("failed reload", info.failed_reload.is_some()),
+        ("token files", !info.token_problems.is_empty()),
         ("failing handlers", !info.failing_handlers.is_empty()),
         ("unbound addresses", !info.unbound_addresses.is_empty()),
         ("last shortage", info.last_shortage.is_some()),
@@ -262,6 +263,7 @@ mod tests {
             "convergence": {"avg_rounds_to_converge": 0, "message_overhead": 0,
                 "false_positive_rate": 0.5},
             "accusations": many_accusations(), "restricted": true, "failing_handlers": ["a"],
+            "token_problems": ["why"],
         }));
         #[cfg(feature = "catalog")]
         let info = {
