@@ -36,11 +36,11 @@ pub async fn serve(
     max_connections: usize,
     shortages: ShortageLog,
 ) -> io::Result<()> {
+    let sockets = Sockets::new(bound, &access.borrow(), shortages)?;
     let large_bodies = Arc::new(LargeBodies::new(SMALL_BODY, MAX_LARGE_BODIES, Arc::default()));
     let router = router
         .layer(middleware::from_fn_with_state(large_bodies, read_body))
         .layer(middleware::from_fn_with_state(access, authenticate));
-    let sockets = Sockets::new(bound, shortages)?;
     http::serve(sockets, router, max_connections, Arc::default(), pending()).await;
     Ok(())
 }

@@ -34,7 +34,8 @@ impl Server {
     /// # Errors
     /// The runtime cannot use the sockets.
     pub fn start(admin: Admin, bound: Vec<BoundSocket>) -> io::Result<Self> {
-        let sockets = Sockets::new(bound, admin.node.shortages().clone())?;
+        let shortages = admin.node.shortages().clone();
+        let sockets = Sockets::new(bound, &admin.settings.access.borrow(), shortages)?;
         let dropped = Arc::clone(&admin.connections_dropped);
         let admin = Arc::new(admin);
         let router = routes::router()

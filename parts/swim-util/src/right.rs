@@ -39,9 +39,53 @@ pub const CHECK_HEADER: &str = "swim-check";
 pub enum User {
     /// Root or the agent's user. Also any client whose user does not matter, as with a token.
     Trusted,
-    Other,
-    /// The client has hung up, or the kernel cannot be asked.
-    Unknown,
+    /// Another user, with its ID.
+    Other(u32),
+    /// It has the rights of another user.
+    Unknown(Obstacle),
+}
+
+/// The reason why the user of a client is unknown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The request has the [`CHECK_HEADER`].
+    Check,
+    /// The client has closed its socket, which then has no owner.
+    HungUp,
+    /// No socket of this host has the address from which the connection comes.
+    Translated,
+    /// The kernel does not describe its sockets.
+    NoLookup,
+    /// The agent has the ID that the kernel gives for all users outside of its user namespace.
+    Unmapped,
+}
+
+impl Obstacle {
+    /// Says why the client is refused, and what to do.
+    pub fn refusal(self) -> &'static str {
+        macro_rules! with_remedies {
+            ($cause:literal) => {
+                concat!(
+                    "the user of this client is unknown, because ",
+                    $cause,
+                    " use a Unix socket (http_addr) or tokens (http_token_file), or give all users \
+                     all rights (trust_local_users)"
+                )
+            };
+        }
+        match self {
+            Self::Check => "a health check has only the rights of other users: give it a token",
+            Self::HungUp => with_remedies!("it has closed its connection: wait for the answer,"),
+            Self::Translated => with_remedies!(
+                "NAT has changed its address: exclude the interface lo from masquerading,"
+            ),
+            Self::NoLookup => with_remedies!("the agent has neither sock_diag nor /proc/net/tcp:"),
+            Self::Unmapped => with_remedies!(
+                "the agent runs as nobody, like all users outside of a user namespace: run it as \
+                 another user,"
+            ),
+        }
+    }
 }
 
 /// All that one client may do. Both listeners add it to each request.
@@ -64,14 +108,11 @@ impl Grant {
     pub fn refusal(self, needed: Right) -> &'static str {
         match self.user {
             User::Trusted => needed.requirement(),
-            User::Other => {
+            User::Other(_) => {
                 "only root and the agent's user may do this: use sudo, or give the agent and its \
                  clients tokens (http_token_file)"
             }
-            User::Unknown => {
-                "the kernel does not name the user of this connection, so not even sudo allows \
-                 this: give the agent and its clients tokens (http_token_file), or use a Unix socket"
-            }
+            User::Unknown(obstacle) => obstacle.refusal(),
         }
     }
 

@@ -175,6 +175,7 @@ fn client_that_has_hung_up_changes_nothing() {
     site.agent.process.signal(Signal::CONT);
     site.agent.ok(&["meta", "set", "later=1"]);
     assert!(!site.agent.ok(&["members"]).contains("primary"));
+    site.agent.until_log("it has closed its connection: wait for the answer");
 }
 
 #[test]

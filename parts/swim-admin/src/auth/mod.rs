@@ -15,10 +15,11 @@ use std::net::IpAddr;
 use axum::Extension;
 use axum::body::{Body, HttpBody as _};
 use axum::extract::{Request, State};
+use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
 use futures_util::StreamExt as _;
-use swim_util::right::{CHECK_HEADER, Grant, Right, User};
+use swim_util::right::{CHECK_HEADER, Grant, Obstacle, Right, User};
 use tokio::sync::watch;
 
 use crate::error::ApiError;
@@ -86,7 +87,7 @@ pub(crate) async fn admit(
     next: Next,
 ) -> Result<Response, ApiError> {
     if request.headers().contains_key(CHECK_HEADER) {
-        client.user = User::Other;
+        client.user = User::Unknown(Obstacle::Check);
     }
     renew_tokens(access, &client, request.uri().path() == "/v1/reload").await;
     let grant = {
@@ -118,6 +119,9 @@ pub(crate) async fn admit(
         () = &mut revoked, if is_read => return Err(unauthorized()),
         response = next.run(request) => response,
     };
+    if let (User::Unknown(obstacle), StatusCode::FORBIDDEN) = (grant.user, response.status()) {
+        access.borrow().refusals.record_unknown_user(obstacle);
+    }
     if response.body().size_hint().exact().is_some() {
         return Ok(response);
     }

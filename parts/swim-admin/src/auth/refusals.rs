@@ -1,17 +1,19 @@
-//! Counts and logs the requests that have a wrong token. This module never sees a token.
+//! Logs the requests that are refused for a wrong token or an unknown user, and counts the former.
+//! This module never sees a token.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use swim_cluster::internal::lock;
+use swim_util::right::Obstacle;
 use tokio::time::Instant;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of clients that are logged in one interval, each of them once.
 const MAX_LOGGED: usize = 10;
 
-/// The refused tokens of both HTTP listeners. Clones share their state.
+/// The refusals of both HTTP listeners. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub struct Refusals(Arc<Mutex<State>>);
 
@@ -19,6 +21,7 @@ pub struct Refusals(Arc<Mutex<State>>);
 struct State {
     count: u64,
     logged: Vec<(Option<IpAddr>, Instant)>,
+    logged_obstacles: Vec<(Obstacle, Instant)>,
 }
 
 impl Refusals {
@@ -30,13 +33,24 @@ impl Refusals {
         }
     }
 
+    /// Logs a request that its user might have been allowed to send. A client that has hung up gets
+    /// no answer, so only the log shows its refusal.
+    pub(super) fn record_unknown_user(&self, obstacle: Obstacle) {
+        let logged = &mut lock(&self.0).logged_obstacles;
+        logged.retain(|(_, at)| at.elapsed() < LOG_INTERVAL);
+        if !logged.iter().any(|(it, _)| *it == obstacle) {
+            logged.push((obstacle, Instant::now()));
+            tracing::warn!("refused a request: {}", obstacle.refusal());
+        }
+    }
+
     pub(crate) fn count(&self) -> u64 {
         lock(&self.0).count
     }
 
     /// Returns true if the request may be logged.
     fn count_and_take_line(&self, client: Option<IpAddr>) -> bool {
-        let State { count, logged } = &mut *lock(&self.0);
+        let State { count, logged, .. } = &mut *lock(&self.0);
         *count += 1;
         logged.retain(|(_, at)| at.elapsed() < LOG_INTERVAL);
         if logged.len() == MAX_LOGGED || logged.iter().any(|(it, _)| *it == client) {

@@ -7,6 +7,8 @@ mod listener;
 #[cfg(target_os = "linux")]
 mod sock_diag;
 pub(crate) mod sockets;
+#[cfg(target_os = "linux")]
+mod tcp_table;
 #[cfg(unix)]
 mod unix_socket;
 #[cfg(target_os = "linux")]

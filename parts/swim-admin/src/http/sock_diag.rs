@@ -22,13 +22,18 @@ pub(super) struct SockDiag(OwnedFd);
 
 /// The kernel's description of a socket.
 pub(super) struct Description {
+    pub(super) ownership: Ownership,
+    attributes: Vec<u8>,
+}
+
+/// The facts that show whose socket it is.
+pub(super) struct Ownership {
     /// One of the states of TCP, such as `TCP_ESTABLISHED`.
     pub(super) state: u8,
-    /// The user who has created the socket. It means nothing without an inode.
+    /// The user who has created the socket. The kernel shows a closed socket as root's.
     pub(super) uid: u32,
-    /// 0 if no process has the socket open.
-    pub(super) inode: u32,
-    attributes: Vec<u8>,
+    /// Whether a process has the socket open.
+    pub(super) is_open: bool,
 }
 
 impl SockDiag {
@@ -58,12 +63,10 @@ impl Description {
             return None;
         }
         let (fields, attributes) = answer.get(HEADER_LEN..)?.split_at_checked(ANSWER_LEN)?;
-        Some(Self {
-            state: fields[1],
-            uid: u32::from_ne_bytes(bytes_at(fields, 64)?),
-            inode: u32::from_ne_bytes(bytes_at(fields, 68)?),
-            attributes: attributes.to_vec(),
-        })
+        let uid = u32::from_ne_bytes(bytes_at(fields, 64)?);
+        let inode = u32::from_ne_bytes(bytes_at(fields, 68)?);
+        let ownership = Ownership { state: fields[1], uid, is_open: inode != 0 };
+        Some(Self { ownership, attributes: attributes.to_vec() })
     }
 
     /// Returns the bytes of `tcp_info`.

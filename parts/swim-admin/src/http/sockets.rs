@@ -14,8 +14,7 @@ use futures_util::FutureExt as _;
 use swim_cluster::diagnostics::Shortage;
 use swim_cluster::internal::ShortageLog;
 use swim_cluster::swim_transport::internal::{BoxFuture, boxed, without_delay};
-#[cfg(not(target_os = "linux"))]
-use swim_util::right::User;
+use swim_util::right::{Obstacle, User};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::sleep;
@@ -27,6 +26,7 @@ use super::unix_socket::{self, SocketFile};
 use super::users::Users;
 use crate::address::{HttpAddr, SocketMode};
 use crate::auth::Peer;
+use crate::auth::access::Access;
 use crate::unbound::UnboundAddress;
 
 /// Connections that may wait to be accepted. Prometheus opens one for each service.
@@ -139,12 +139,14 @@ impl Socket {
     fn poll_accept(
         &mut self,
         context: &mut Context<'_>,
-        users: &mut Users,
+        users: &mut Option<Users>,
     ) -> Poll<io::Result<Accepted>> {
         match self {
             Self::Tcp(listener) => listener.poll_accept(context).map_ok(|(stream, from)| {
                 without_delay(&stream);
-                let peer = Peer { address: Some(from.ip()), user: users.of(&stream) };
+                let unasked = User::Unknown(Obstacle::NoLookup);
+                let user = users.as_mut().map_or(unasked, |users| users.of(&stream));
+                let peer = Peer { address: Some(from.ip()), user };
                 #[cfg(target_os = "linux")]
                 let stream = super::vanished::CheckedStream::new(stream);
                 (Box::new(stream) as _, peer)
@@ -163,16 +165,22 @@ impl Socket {
 
 pub(crate) struct Sockets {
     sockets: Vec<Socket>,
-    users: Users,
+    /// `None` with tokens, which no reload removes. A search in `/proc` would only cost time.
+    users: Option<Users>,
     spare: Option<File>,
     shortages: ShortageLog,
 }
 
 impl Sockets {
     /// Registers the sockets with the current runtime.
-    pub(crate) fn new(bound: Vec<BoundSocket>, shortages: ShortageLog) -> io::Result<Self> {
+    pub(crate) fn new(
+        bound: Vec<BoundSocket>,
+        access: &Access,
+        shortages: ShortageLog,
+    ) -> io::Result<Self> {
         let sockets = bound.into_iter().map(BoundSocket::register).collect::<io::Result<_>>()?;
-        Ok(Self { sockets, users: Users::new(), spare: open_spare(), shortages })
+        let users = access.tokens.is_none().then(Users::new);
+        Ok(Self { sockets, users, spare: open_spare(), shortages })
     }
 
     /// The sockets take turns, so that a flood at one address does not shut out the others.

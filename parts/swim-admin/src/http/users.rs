@@ -1,16 +1,22 @@
 //! Finds the user of a client on this host: the owner of the socket at the other end.
 
-use std::fs;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::{fs, io};
 
 use rustix::process::geteuid;
-use swim_util::right::User;
+use swim_util::right::{Obstacle, User};
 use tokio::net::TcpStream;
 
-use super::sock_diag::SockDiag;
+use super::sock_diag::{Ownership, SockDiag};
+use super::tcp_table;
 
 /// `TCP_ESTABLISHED`, and the two states after a client has ended only its own direction. A socket
 /// in another state listens or connects at the address that the client has given up.
 const CONNECTED: [u8; 3] = [1, 4, 5];
+
+/// The user `nobody`, and the default of `kernel.overflowuid`.
+const NOBODY: u32 = 65_534;
 
 /// Asks the kernel for the clients of one listener.
 pub(super) struct Users {
@@ -23,44 +29,74 @@ pub(super) struct Users {
 
 impl Users {
     pub(super) fn new() -> Self {
-        Self { kernel: SockDiag::open().ok(), own: geteuid().as_raw(), unmapped: unmapped_id() }
+        Self {
+            kernel: SockDiag::open().ok(),
+            own: geteuid().as_raw(),
+            unmapped: unmapped_id(Path::new("/proc")),
+        }
     }
 
     /// Call it at the accept, because a client that has hung up has no user.
     pub(super) fn of(&mut self, stream: &TcpStream) -> User {
+        self.kernel = self.kernel.take().or_else(|| SockDiag::open().ok());
         match self.owner(stream) {
-            None => User::Unknown,
-            Some(id) if id == self.own && Some(id) == self.unmapped => User::Unknown,
-            Some(id) if id == self.own || id == 0 => User::Trusted,
-            Some(_) => User::Other,
+            Err(obstacle) => User::Unknown(obstacle),
+            Ok(id) if id == self.own && Some(id) == self.unmapped => {
+                User::Unknown(Obstacle::Unmapped)
+            }
+            Ok(id) if id == self.own || id == 0 => User::Trusted,
+            Ok(id) => User::Other(id),
         }
     }
 
-    fn owner(&mut self, stream: &TcpStream) -> Option<u32> {
-        self.kernel = self.kernel.take().or_else(|| SockDiag::open().ok());
-        let (client, server) = (stream.peer_addr().ok()?, stream.local_addr().ok()?);
-        let socket = self.kernel.as_ref()?.find(client, server).ok()?;
+    fn owner(&self, stream: &TcpStream) -> Result<u32, Obstacle> {
+        let client = stream.peer_addr().or(Err(Obstacle::HungUp))?;
+        let server = stream.local_addr().or(Err(Obstacle::HungUp))?;
+        let found = self.find(client, server);
         // After a reset, the request is still readable, and another user can get the client's port.
         // So the connection must outlast the question.
-        stream.peer_addr().ok()?;
-        // The kernel shows a closed socket as root's.
-        (socket.inode != 0 && CONNECTED.contains(&socket.state)).then_some(socket.uid)
+        stream.peer_addr().or(Err(Obstacle::HungUp))?;
+        match found? {
+            Ownership { state, uid, is_open: true } if CONNECTED.contains(&state) => Ok(uid),
+            _ => Err(Obstacle::HungUp),
+        }
+    }
+
+    /// Finds the client's socket. A way to ask the kernel works if it shows the server's socket.
+    ///
+    /// NAT usually keeps the client's port, but sockets of several users can have that port. So the
+    /// port alone identifies nobody.
+    fn find(&self, client: SocketAddr, server: SocketAddr) -> Result<Ownership, Obstacle> {
+        let by_netlink =
+            |local, peer| Some(self.kernel.as_ref()?.find(local, peer).ok()?.ownership);
+        for find in [&by_netlink as &dyn Fn(_, _) -> _, &tcp_table::find] {
+            if let Some(socket) = find(client, server) {
+                return Ok(socket);
+            }
+            if find(server, client).is_some() {
+                return Err(Obstacle::Translated);
+            }
+        }
+        Err(Obstacle::NoLookup)
     }
 }
 
-/// Returns `None` if the user namespace has all users.
-fn unmapped_id() -> Option<u32> {
-    let map = fs::read_to_string("/proc/self/uid_map").ok()?;
-    if map.split_whitespace().eq(["0", "0", "4294967295"]) {
+/// Returns `None` only if the user namespace is known to have all users.
+fn unmapped_id(proc: &Path) -> Option<u32> {
+    let has_all_users = match fs::read_to_string(proc.join("self/uid_map")) {
+        Ok(map) => map.split_whitespace().eq(["0", "0", "4294967295"]),
+        // A kernel without user namespaces lacks only this file.
+        Err(error) => error.kind() == io::ErrorKind::NotFound && proc.join("self/stat").exists(),
+    };
+    if has_all_users {
         return None;
     }
-    let id = fs::read_to_string("/proc/sys/kernel/overflowuid").unwrap_or_default();
-    Some(id.trim().parse().unwrap_or(65_534))
+    let id = fs::read_to_string(proc.join("sys/kernel/overflowuid")).unwrap_or_default();
+    Some(id.trim().parse().unwrap_or(NOBODY))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::net::SocketAddr;
     use std::time::Duration;
 
     use rustix::net::sockopt::set_socket_linger;
@@ -95,6 +131,8 @@ mod tests {
             };
             let (_client, stream) = connect(&listener, client).await;
             assert_eq!(Users::new().of(&stream), User::Trusted, "{client} to {server}");
+            let without_netlink = Users { kernel: None, ..Users::new() };
+            assert_eq!(without_netlink.owner(&stream), Ok(geteuid().as_raw()), "{client}");
         }
     }
 
@@ -109,7 +147,8 @@ mod tests {
         assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
         assert_eq!(users.of(&stream), User::Trusted);
         drop(client);
-        assert_eq!(users.of(&stream), User::Unknown);
+        assert_eq!(users.of(&stream), User::Unknown(Obstacle::HungUp));
+        assert_eq!(Users { kernel: None, ..users }.owner(&stream), Err(Obstacle::HungUp));
     }
 
     #[tokio::test]
@@ -122,7 +161,7 @@ mod tests {
         drop(client);
         stream.read(&mut [0]).await.unwrap_err();
         let _next = reusing(port).connect(server).await.unwrap();
-        assert_eq!(Users::new().of(&stream), User::Unknown);
+        assert_eq!(Users::new().of(&stream), User::Unknown(Obstacle::HungUp));
     }
 
     #[tokio::test]
@@ -133,6 +172,31 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (_client, stream) = connect(&listener, "127.0.0.1").await;
         let mut users = Users { unmapped: Some(geteuid().as_raw()), ..Users::new() };
-        assert_eq!(users.of(&stream), User::Unknown);
+        assert_eq!(users.of(&stream), User::Unknown(Obstacle::Unmapped));
+    }
+
+    #[tokio::test]
+    async fn client_without_a_socket_counts_as_translated() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (server, translated) = (listener.local_addr().unwrap(), ([127, 0, 0, 2], 1).into());
+        if is_available() {
+            assert_eq!(Users::new().find(translated, server).err(), Some(Obstacle::Translated));
+        }
+    }
+
+    #[test]
+    fn nobody_is_unmapped_unless_proc_denies_it() {
+        let proc = tempfile::tempdir().unwrap();
+        let proc = proc.path();
+        assert_eq!(unmapped_id(proc), Some(NOBODY));
+        fs::create_dir(proc.join("self")).unwrap();
+        for (file, text, expected) in [
+            ("self/stat", "", None),
+            ("self/uid_map", "65534 4242 1\n", Some(NOBODY)),
+            ("self/uid_map", "  0  0 4294967295\n", None),
+        ] {
+            fs::write(proc.join(file), text).unwrap();
+            assert_eq!(unmapped_id(proc), expected, "{file}: {text}");
+        }
     }
 }

@@ -11,7 +11,7 @@ use axum::{Extension, Json};
 use schemars::{JsonSchema, schema_for};
 use serde::{Deserialize, Serialize};
 use swim_cluster::diagnostics::{Coordinate, Missing, WatchState};
-use swim_util::right::{Grant, Right};
+use swim_util::right::{Grant, Right, User};
 
 use crate::body::Parameters;
 use crate::openapi::Operation;
@@ -167,6 +167,9 @@ pub struct InfoBody {
     /// true if this client is another user than root or the agent's, and the agent has no tokens.
     /// It then gets no keys, payloads or output of checks.
     pub restricted: bool,
+    /// Why the agent cannot find the user of this client, with the remedy.
+    #[serde(default)]
+    pub unknown_user: Option<String>,
     /// Longest time for which the agent has been waiting for the latest keys and services of a
     /// member.
     pub kv_lag_ms: u64,
@@ -404,6 +407,10 @@ pub(crate) async fn info(
         token_problems: admin.settings.access.borrow().token_problems.clone(),
         failing_handlers: admin.handlers.retries().into_keys().collect(),
         restricted: grant.is_restricted(),
+        unknown_user: match grant.user {
+            User::Unknown(obstacle) => Some(obstacle.refusal().to_owned()),
+            User::Trusted | User::Other(_) => None,
+        },
         #[cfg(feature = "catalog")]
         services: admin.catalog.as_ref().map(swim_catalog::Catalog::summary),
         #[cfg(feature = "catalog")]

@@ -197,6 +197,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("bound to", "bind_address", info.bind_address.clone()),
         ("HTTP API", "http_address", info.http_address.clone()),
         ("left out", "restricted", if info.restricted { LEFT_OUT } else { "nothing" }.to_owned()),
+        ("unknown user", "unknown_user", list_or(info.unknown_user.as_slice(), "", "no")),
         ("cluster", "cluster", output::printable(&info.cluster).into_owned()),
         ("sealing", "sealing", output::printable(&info.sealing).into_owned()),
         ("certificate", "certificate", certificate(info)),

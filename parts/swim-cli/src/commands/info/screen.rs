@@ -109,6 +109,7 @@ fn groups(info: &InfoBody, tls_mode: Option<&str>, left_out: &[&str]) -> [String
     ];
     let security = [
         ("left out", info.restricted),
+        ("unknown user", info.unknown_user.is_some()),
         ("sealing", true),
         ("unsealed_received", matches!(info.sealing.as_str(), "accept" | "send")),
         ("certificate", info.certificate.is_some()),
@@ -263,7 +264,7 @@ mod tests {
             "convergence": {"avg_rounds_to_converge": 0, "message_overhead": 0,
                 "false_positive_rate": 0.5},
             "accusations": many_accusations(), "restricted": true, "failing_handlers": ["a"],
-            "token_problems": ["why"],
+            "token_problems": ["why"], "unknown_user": "why",
         }));
         #[cfg(feature = "catalog")]
         let info = {
