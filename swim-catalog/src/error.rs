@@ -32,4 +32,12 @@ pub enum CatalogError {
     /// This member has no check with the ID.
     #[error("this agent has no check with the ID {0:?}")]
     UnknownCheck(String),
+    /// Another user of the host owns a TTL check of the service with this ID. Only the clients of
+    /// the program `swim` have users.
+    #[error(
+        "another user has reported to the service {0:?} first, so only that user and root may \
+         report a problem or end one: use sudo, or let the next reporter take over with \
+         `swim reload`"
+    )]
+    OtherOwner(String),
 }

@@ -22,11 +22,11 @@ const SETTINGS: &str = "consul_listen = ['127.0.0.1:0']\npublish_check_output = 
     [[services]]\nname = 'db'\nport = 1\nchecks = [{command = 'echo s3cr3t; exit 2'}]\n\
     [[services]]\nname = 'job'\nchecks = [{ttl = '1h'}]";
 
-/// Returns a socket of the other user, if this process may give one away.
-fn others_socket() -> Option<OwnedFd> {
+/// Returns a socket of a user, if this process may give one away.
+fn socket_of(user: u32) -> Option<OwnedFd> {
     let (family, flags) = (AddressFamily::INET, SocketFlags::CLOEXEC);
     let socket = socket_with(family, SocketType::STREAM, flags, None).unwrap();
-    fchown(&socket, Some(OTHER_USER), None).ok().map(|()| socket)
+    fchown(&socket, Some(user), None).ok().map(|()| socket)
 }
 
 fn send_on(mut stream: TcpStream, request: &str, body: &str) -> BufReader<TcpStream> {
@@ -38,13 +38,21 @@ fn send_on(mut stream: TcpStream, request: &str, body: &str) -> BufReader<TcpStr
 
 /// Sends a request as the other user.
 fn send(address: &str, request: &str, body: &str) -> BufReader<TcpStream> {
-    let socket = others_socket().unwrap();
+    send_as(OTHER_USER, address, request, body)
+}
+
+fn send_as(user: u32, address: &str, request: &str, body: &str) -> BufReader<TcpStream> {
+    let socket = socket_of(user).unwrap();
     connect(&socket, &address.parse::<SocketAddr>().unwrap()).unwrap();
     send_on(socket.into(), request, body)
 }
 
 fn status(address: &str, request: &str, body: &str) -> u16 {
-    let line = send(address, request, body).lines().next().unwrap().unwrap();
+    status_as(OTHER_USER, address, request, body)
+}
+
+fn status_as(user: u32, address: &str, request: &str, body: &str) -> u16 {
+    let line = send_as(user, address, request, body).lines().next().unwrap().unwrap();
     line.split(' ').nth(1).unwrap().parse().unwrap()
 }
 
@@ -64,7 +72,7 @@ struct Site {
 impl Site {
     /// Starts an agent with a secret in a key, a payload and the published output of a check.
     fn start(name: &str, more: &str) -> Option<Self> {
-        if !rustix::process::geteuid().is_root() || others_socket().is_none() {
+        if !rustix::process::geteuid().is_root() || socket_of(OTHER_USER).is_none() {
             skipped("it needs root, to act as another user");
             return None;
         }
@@ -106,6 +114,25 @@ fn other_user_only_reads_and_reports() {
     assert_eq!(status(&site.http, "POST /v1/services/report", report), 200);
     let refusal = read_all(send(&site.http, "POST /v1/leave", ""));
     assert!(refusal.contains("use sudo") && refusal.contains("tokens"), "{refusal}");
+}
+
+#[test]
+fn first_reporter_owns_a_ttl_check() {
+    let Some(site) = Site::start("users-owner", "consul_writes = true") else { return };
+    let add = || site.agent.ok(&["service", "add", "app", "--check-ttl", "1h"]);
+    let report = |user, passing| {
+        let body = format!(r#"{{"id": "app", "passing": {passing}}}"#);
+        status_as(user, &site.http, "POST /v1/services/report", &body)
+    };
+    let (first, second) = (OTHER_USER, OTHER_USER + 1);
+    add();
+    assert_eq!([report(first, true), report(second, true), report(second, false)], [200, 200, 403]);
+    assert_eq!(status_as(second, &site.consul, "PUT /v1/agent/check/fail/service:app", ""), 403);
+    assert_eq!([report(0, false), report(second, true)], [200, 403]);
+    site.agent.ok(&["reload"]);
+    assert_eq!([report(second, true), report(first, false)], [200, 403]);
+    add();
+    assert_eq!([report(first, false), report(second, true)], [200, 403]);
 }
 
 #[test]

@@ -38,6 +38,7 @@ impl From<CatalogError> for Refusal {
             CatalogError::Configured(_) | CatalogError::Keys(KvError::Refused(_)) => {
                 StatusCode::CONFLICT
             }
+            CatalogError::OtherOwner(_) => StatusCode::FORBIDDEN,
             CatalogError::OutcomeOpen(_) => StatusCode::GATEWAY_TIMEOUT,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use swim_cluster::internal::lock;
 use swim_transport::internal::boxed;
+use swim_util::right::User;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -38,13 +39,23 @@ struct Health {
     critical_since: Instant,
     /// The report from which the check continues after a restart.
     report: Option<Report>,
+    /// The first other user of the host that has reported to a TTL check.
+    owner: Option<u32>,
 }
 
 impl Health {
     fn new(verdict: Verdict, time_left: Duration, is_borrowed: bool) -> Self {
         let (now, last_run) = (Instant::now(), LastRun::default());
         let deadline = now + time_left;
-        Self { verdict, deadline, is_borrowed, last_run, critical_since: now, report: None }
+        Self {
+            verdict,
+            deadline,
+            is_borrowed,
+            last_run,
+            critical_since: now,
+            report: None,
+            owner: None,
+        }
     }
 
     /// Makes the report agree with the verdict and the deadline.
@@ -230,10 +241,30 @@ impl Monitor {
         report
     }
 
+    /// Returns whether a user may report this status to a TTL check.
+    ///
+    /// Only the owner may report a problem or end one. Any user may renew a passing check, so that
+    /// an application keeps its service even if another user has come first.
+    pub(crate) fn is_open_to(&self, user: User, status: Status) -> bool {
+        let Health { owner, verdict, .. } = &*lock(&self.health);
+        // A streak counts failures that are still below their threshold.
+        let has_problem = verdict.status != Status::Passing || verdict.streak > 0;
+        let is_renewal = status == Status::Passing && !has_problem;
+        is_renewal || user == User::Trusted || owner.is_none_or(|id| user == User::Other(id))
+    }
+
+    /// Lets the next other user that reports own the check.
+    pub(crate) fn release(&self) {
+        lock(&self.health).owner = None;
+    }
+
     /// Counts a report to a TTL check, and returns it with the status after the thresholds.
-    pub(crate) fn report(&self, status: Status, output: &str) -> Option<Report> {
+    pub(crate) fn report(&self, user: User, status: Status, output: &str) -> Option<Report> {
         // The report to a stopped check would never expire.
         self.running.get()?;
+        if let User::Other(id) = user {
+            lock(&self.health).owner.get_or_insert(id);
+        }
         self.record(status, output);
         Some(lock(&self.health).renew_report(self.plan.ttl()).clone())
     }
@@ -301,7 +332,69 @@ async fn expire(monitor: Weak<Monitor>, ttl: Duration) {
         if deadline() == Some(awaited)
             && let Some(monitor) = monitor.upgrade()
         {
+            monitor.release();
             monitor.record(Status::Critical, &format!("no report for {ttl:?}"));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use swim_util::right::Obstacle;
+
+    use super::*;
+    use crate::local::checks::Check;
+    use crate::status::Status::{Critical, Passing, Warning};
+
+    const TTL: Duration = Duration::from_secs(10);
+    const FIRST: User = User::Other(1);
+    const SECOND: User = User::Other(2);
+    const UNKNOWN: User = User::Unknown(Obstacle::HungUp);
+
+    fn started(check: &Check) -> Arc<Monitor> {
+        let monitor = Monitor::new(check.plan(), None);
+        monitor.start(&Arc::default(), Box::new(drop));
+        monitor
+    }
+
+    fn open_statuses(monitor: &Monitor, user: User) -> [bool; 3] {
+        [Passing, Warning, Critical].map(|status| monitor.is_open_to(user, status))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_owner_reports_and_ends_problems() {
+        let monitor = started(&Check::ttl(TTL));
+        for user in [User::Trusted, UNKNOWN, FIRST, SECOND] {
+            monitor.report(user, Passing, "");
+        }
+        for (status, may_renew) in [(Passing, true), (Warning, false), (Critical, false)] {
+            monitor.report(FIRST, status, "");
+            for user in [FIRST, User::Trusted] {
+                assert_eq!(open_statuses(&monitor, user), [true; 3], "{status}");
+            }
+            for user in [SECOND, UNKNOWN] {
+                assert_eq!(open_statuses(&monitor, user), [may_renew, false, false], "{status}");
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn failure_below_its_threshold_is_a_problem() {
+        let mut check = Check::ttl(TTL);
+        check.failures = Some(2);
+        let monitor = started(&check);
+        monitor.report(FIRST, Passing, "");
+        monitor.report(FIRST, Critical, "");
+        assert_eq!((monitor.status(), monitor.is_open_to(SECOND, Passing)), (Passing, false));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn ownership_ends_with_the_ttl() {
+        let monitor = started(&Check::ttl(TTL));
+        monitor.report(FIRST, Critical, "");
+        sleep(TTL + STANDSTILL).await;
+        assert_eq!(open_statuses(&monitor, SECOND), [true; 3]);
+        monitor.report(SECOND, Passing, "");
+        assert_eq!(open_statuses(&monitor, FIRST), [true, false, false]);
     }
 }

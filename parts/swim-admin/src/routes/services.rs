@@ -26,6 +26,7 @@ impl From<CatalogError> for ApiError {
                 Self::not_found(error.to_string())
             }
             CatalogError::Configured(_) => Self::conflict(error.to_string()),
+            CatalogError::OtherOwner(_) => Self::lacks_right(&error.to_string()),
             CatalogError::OutcomeOpen(_) => {
                 Self::new(StatusCode::GATEWAY_TIMEOUT, error.to_string())
             }

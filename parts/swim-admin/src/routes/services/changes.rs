@@ -166,12 +166,14 @@ pub(crate) fn describe_report() -> Operation {
         .body::<ReportRequest>()
         .json::<IdBody>("The report is accepted.")
         .error(400, "The service has no TTL check, or `warning` is set without `passing`.")
+        .error(403, "Another user of the host has reported first, and this is no renewal.")
         .error(404, UNKNOWN)
         .error(503, UNREAD)
 }
 
 pub(crate) async fn report(
     State(admin): Shared,
+    Extension(grant): Extension<Grant>,
     RequestBody(ReportRequest { id, passing, warning, output }): RequestBody<ReportRequest>,
 ) -> Result<Json<IdBody>, ApiError> {
     let status = match (passing, warning) {
@@ -180,6 +182,6 @@ pub(crate) async fn report(
         (false, false) => Status::Critical,
         (false, true) => return Err(ApiError::bad_request("warning: it needs passing to be true")),
     };
-    catalog(&admin)?.report_status(&id, status, &output)?;
+    catalog(&admin)?.report_as(grant.user, &id, status, &output)?;
     Ok(Json(IdBody::new(id)))
 }
