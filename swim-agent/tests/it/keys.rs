@@ -292,6 +292,17 @@ fn rotation_names_members_that_left() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn key_goes_to_no_other_host_in_clear() {
+    // The new network namespace has no route, so nothing can leave it.
+    let Some(mut command) = crate::common::unshare(&["--net"]) else { return };
+    let (new, _) = key(&directory("clear"), "new");
+    command.args([crate::common::SWIM, "keys", "install", "--key-file", &new]);
+    let output = command.args(["--http-addr", "192.0.2.1:7373"]).output().unwrap();
+    assert_fails(&output, 2, "in clear text");
+}
+
+#[test]
 fn secrets_appear_in_no_output_or_file() {
     let place = directory("nowhere");
     let ((ring, old), (new, id)) = (key(&place, "ring"), key(&place, "new"));

@@ -46,6 +46,14 @@ fn proxy(text: &str) -> Result<String, String> {
     Ok(text.trim_end_matches('/').to_owned())
 }
 
+/// Returns whether a connection to this address stays on this host.
+pub(super) fn is_of_this_host(ip: IpAddr) -> bool {
+    let ip = ip.to_canonical();
+    ip.is_loopback()
+        || ip.is_unspecified()
+        || if_addrs::get_if_addrs().is_ok_and(|all| all.iter().any(|it| it.ip() == ip))
+}
+
 /// Checks the length of a member's name.
 pub(crate) fn member_name(text: &str) -> Result<String, String> {
     let length = text.len();
@@ -58,7 +66,16 @@ pub(crate) fn member_name(text: &str) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::admin;
+    use super::{admin, is_of_this_host};
+
+    #[test]
+    fn only_own_addresses_are_of_this_host() {
+        let usual =
+            ["127.0.1.1", "::1", "::ffff:127.0.0.1", "0.0.0.0"].map(|it| it.parse().unwrap());
+        let interfaces = if_addrs::get_if_addrs().unwrap();
+        assert!(interfaces.iter().map(|it| it.ip()).chain(usual).all(is_of_this_host));
+        assert!(!is_of_this_host("2001:db8:dead::1".parse().unwrap()));
+    }
 
     #[test]
     fn address_has_a_port_or_is_a_socket() {

@@ -30,6 +30,7 @@ impl AgentView {
             ca_file: None,
             format: Format::Json,
             time_limit: Some(TIMEOUT),
+            is_confidential: false,
         };
         let info = client.get("/v1/info", &[])?.parse()?;
         let MembersBody { members, .. } = client.get("/v1/members", &[])?.parse()?;

@@ -15,6 +15,8 @@ use ureq::http::{Request, StatusCode};
 use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{ConnectionDetails, Connector, TcpConnector, Transport};
 
+use super::Client;
+use super::address::is_of_this_host;
 use crate::output::failure::{Failure, cannot};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,6 +35,8 @@ pub(super) struct Limit {
 /// A step of a request.
 enum Progress {
     Resolved,
+    /// Nothing is sent, because the request would leave this host in clear text.
+    Exposed,
     Connected,
     Status(StatusCode),
     Body(Vec<u8>),
@@ -48,16 +52,20 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
-    /// Sends a request to the agent at `address`, and waits for the status of the response.
+    /// Sends a request to the client's agent, and waits for the status of the response.
     pub(super) fn start(
-        address: &str,
-        ca_file: Option<Arc<Path>>,
+        client: &Client,
         request: Request<String>,
         limit: Limit,
     ) -> Result<(StatusCode, Self), Failure> {
         let (sender, progress) = sync_channel(4);
-        let connector =
-            ReportingConnector { address: address.to_owned(), ca_file, sender: sender.clone() };
+        let address = client.http_addr.as_str();
+        let connector = ReportingConnector {
+            address: address.to_owned(),
+            ca_file: client.ca_file.clone(),
+            is_confidential: client.is_confidential,
+            sender: sender.clone(),
+        };
         let thread = thread::Builder::new().spawn(move || {
             if let Err(error) = run(connector, request, &sender) {
                 // The command may have stopped waiting.
@@ -73,6 +81,12 @@ impl Exchange {
         loop {
             on_timeout = match exchange.wait() {
                 Ok(Progress::Resolved) => unreachable(NOT_CONNECTED),
+                Ok(Progress::Exposed) => {
+                    return Err(Failure::Usage(format!(
+                        "the key would travel to {address} in clear text: run this command on the \
+                         agent's host, or give --http-addr an SSH tunnel or a TLS proxy (https://)"
+                    )));
+                }
                 Ok(Progress::Connected) => Failure::NoResponse { address: address.to_owned() },
                 Ok(Progress::Status(status)) => return Ok((status, exchange)),
                 Ok(Progress::Failed(why)) => return Err(unreachable(&why)),
@@ -166,6 +180,7 @@ struct ReportingConnector {
     address: String,
     #[cfg_attr(not(feature = "catalog"), expect(dead_code, reason = "there is no TLS client"))]
     ca_file: Option<Arc<Path>>,
+    is_confidential: bool,
     sender: SyncSender<Progress>,
 }
 
@@ -180,6 +195,12 @@ impl Connector for ReportingConnector {
         // A request that has timed out must not take effect later.
         let report = |step| self.sender.send(step).map_err(|_| ureq::Error::ConnectionFailed);
         report(Progress::Resolved)?;
+        // This tests the addresses that the connection uses. Another lookup could give others.
+        let is_local = || details.addrs.iter().all(|address| is_of_this_host(address.ip()));
+        if self.is_confidential && !details.needs_tls() && !is_local() {
+            report(Progress::Exposed)?;
+            return Err(ureq::Error::ConnectionFailed);
+        }
         let transport = match self.address.strip_prefix(UNIX_PREFIX) {
             #[cfg(unix)]
             Some(path) => Some(super::socket::connect(path, details.config)?),

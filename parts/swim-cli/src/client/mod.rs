@@ -63,6 +63,9 @@ pub(crate) struct Client {
     /// Replaces the usual time limit of each request.
     #[arg(skip)]
     time_limit: Option<Duration>,
+    /// Whether requests must not leave this host in clear text.
+    #[arg(skip)]
+    is_confidential: bool,
 }
 
 /// An output format.
@@ -94,6 +97,11 @@ impl Client {
     /// to the last byte of the response.
     pub(crate) fn within(&self, time: Duration) -> Self {
         Self { time_limit: Some(time), ..self.clone() }
+    }
+
+    /// Returns a client that refuses to send a request to another host without TLS.
+    pub(crate) fn confidential(&self) -> Self {
+        Self { is_confidential: true, ..self.clone() }
     }
 
     /// Requests `path`.
@@ -207,8 +215,7 @@ impl Client {
             Some(time) => Limit { time, per_byte: Duration::ZERO },
             None => Limit { time: usual, per_byte: TIME_PER_BYTE },
         };
-        let (status, exchange) =
-            Exchange::start(&self.http_addr, self.ca_file.clone(), request, limit)?;
+        let (status, exchange) = Exchange::start(self, request, limit)?;
         if status.is_success() {
             return Ok(exchange);
         }

@@ -76,7 +76,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         KeysCommand::List => client.get("/v1/keys", &[])?.print(to_text),
         KeysCommand::Install { key_file } => {
             let request = InstallRequest { key: Zeroizing::clone(&key_file.0) };
-            let body: ChangeBody = client.post("/v1/keys/install", &request)?.parse()?;
+            let body: ChangeBody =
+                client.confidential().post("/v1/keys/install", &request)?.parse()?;
             print_change(&body, "installed", client.format)?;
             check_confirmed(&body, "installed")
         }
