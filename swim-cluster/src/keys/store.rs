@@ -1,5 +1,7 @@
 //! Stores a changed keyring where the next start of the node finds it.
 
+use std::ffi::OsString;
+use std::fs::{self, File};
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,7 +12,7 @@ use swim_wire::seal::Keyring;
 
 use crate::keys::error::KeysError;
 use crate::keys::file::write_private;
-use crate::util::file::is_unconfirmed;
+use crate::util::file::{is_unconfirmed, open_private};
 use crate::util::panics::catch;
 
 type Callback = dyn Fn(&Keyring) -> io::Result<()> + Send + Sync;
@@ -54,6 +56,7 @@ impl fmt::Debug for Store {
 }
 
 fn replace_file(path: PathBuf, current: &str, new: &str) -> Result<(), KeysError> {
+    let _lock = lock_file(&path);
     let written = match is_edited(&path, [current, new]) {
         Ok(true) => return Err(KeysError::Edited { path }),
         Ok(false) => write_private(&path, new.as_bytes()),
@@ -64,6 +67,20 @@ fn replace_file(path: PathBuf, current: &str, new: &str) -> Result<(), KeysError
         let _ = write_private(&path, current.as_bytes());
     }
     written.map_err(|why| KeysError::Write { path, why })
+}
+
+/// Waits for the other nodes that share a keyring file. They get each request at the same moment,
+/// and would remove each other's next contents. Without a lock, the write goes on as for one node.
+///
+/// The lock has a file of its own, because a change replaces the keyring, and NFS cannot lock a
+/// directory.
+fn lock_file(keyring: &Path) -> io::Result<File> {
+    let keyring = fs::canonicalize(keyring).unwrap_or_else(|_| keyring.to_owned());
+    let mut name = OsString::from(".");
+    name.extend([keyring.file_name().unwrap_or_default(), ".lock".as_ref()]);
+    let file = open_private(&keyring.with_file_name(name))?;
+    file.lock()?;
+    Ok(file)
 }
 
 /// Returns whether the file has neither the old keys nor the new ones. The new ones may come from
@@ -77,5 +94,34 @@ fn is_edited(path: &Path, known: [&str; 2]) -> io::Result<bool> {
         Err(KeysError::Read(error)) if is_shortage(&error) => Err(error),
         Err(KeysError::Read(error)) => Ok(error.kind() != io::ErrorKind::NotFound),
         Err(_) => Ok(true),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+    use std::thread;
+
+    use swim_wire::seal::{Algorithm, Key};
+
+    use super::*;
+
+    #[test]
+    fn nodes_that_share_a_file_all_succeed() {
+        let place = tempfile::tempdir().unwrap();
+        let path = place.path().join("keyring");
+        let [old, new] = [(); 2].map(|()| Key::generate(Algorithm::default()).unwrap());
+        let [old, new] = [old, new].map(Keyring::new);
+        write_private(&path, old.to_text().as_bytes()).unwrap();
+        let (store, start) = (Store::File(path.clone()), Barrier::new(8));
+        thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(|| {
+                    start.wait();
+                    store.replace(&old, &new).unwrap();
+                });
+            }
+        });
+        assert_eq!(fs::read(path).unwrap(), new.to_text().as_bytes());
     }
 }
