@@ -283,12 +283,14 @@ fn rotation_names_members_that_left() {
     let [a, _b, c] = cluster(&ring);
     c.ok(&["leave"]);
     a.until_states("a:alive b:alive c:left");
-    for step in [&["keys", "install", "--key-file", &new][..], &["keys", "use", &id]] {
+    a.ok(&["keys", "install", "--key-file", &new]);
+    assert_fails(&a.run(&["keys", "use", &id]), 1, "c (left, and may be rebooting: wait up to");
+    for step in [&["keys", "install", "--key-file", &new][..], &["keys", "use", &id, "--force"]] {
         let output = a.run(step);
         let warning = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success() && warning.contains("miss this change: c;"), "{warning}");
     }
-    assert_eq!(a.json(&["keys", "use", &id])["left"], serde_json::json!(["c"]));
+    assert_eq!(a.json(&["keys", "use", &id, "--force"])["left"], serde_json::json!(["c"]));
 }
 
 #[test]

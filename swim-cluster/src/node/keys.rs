@@ -10,8 +10,10 @@ use swim_wire::seal::{Key, KeyId, KeyringError, Mode};
 use crate::calls::queries::{Query, Reply};
 use crate::keys::local_keys::{Keyholder, ReadKeys};
 use crate::keys::messages::{MemberKeys, Request};
+use crate::keys::reboots::reason_to_wait;
 use crate::keys::{KeyReport, KeysError};
 use crate::node::Node;
+use crate::util::lock;
 
 /// Time limit for answers, which may have to wait for a disk.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -38,9 +40,14 @@ impl Node {
     /// As [`keys`](Self::keys). Also if this node's own keyring is full.
     pub async fn install_key(&self, key: &Key) -> Result<KeyReport, KeysError> {
         let holder = self.holder()?;
-        holder.check(|ring| ring.install(key.clone()))?;
+        let is_first = holder.check(|ring| ring.install(key.clone()))?;
         let wrapped = holder.seal().wrap(key)?;
-        self.query_keys(&Request::Install(wrapped)).await
+        let report = self.query_keys(&Request::Install(wrapped)).await?;
+        if is_first {
+            // A member whose leave has arrived during the query may lack the key too.
+            lock(&holder.install_times).renew(key.id());
+        }
+        Ok(report)
     }
 
     /// Makes all members encrypt with this key.
@@ -48,11 +55,12 @@ impl Node {
     /// # Errors
     /// As [`keys`](Self::keys). Also if this node does not have the key. Without `force`, also if
     /// any member has not confirmed that it has the key. Dead members count too, because they may
-    /// come back.
+    /// come back. So does a member that left before the key was first installed, for five minutes
+    /// after its leave.
     pub async fn use_key(&self, id: KeyId, force: bool) -> Result<KeyReport, KeysError> {
         self.holder()?.check(|ring| ring.use_key(id))?;
         if !force {
-            self.check_ready("using", id, |keys| keys.holds(id)).await?;
+            self.check_ready("using", id, id, |keys| keys.holds(id)).await?;
         }
         self.query_keys(&Request::Use(id)).await
     }
@@ -61,11 +69,13 @@ impl Node {
     ///
     /// # Errors
     /// As [`keys`](Self::keys). Also if this node encrypts with the key. Without `force`, also if
-    /// any member has not confirmed that it encrypts with another key.
+    /// any member has not confirmed that it encrypts with another key. The same members count as
+    /// for [`use_key`](Self::use_key) with this node's primary key.
     pub async fn remove_key(&self, id: KeyId, force: bool) -> Result<KeyReport, KeysError> {
         self.holder()?.check(|ring| ring.remove(id))?;
         if !force {
-            self.check_ready("removing", id, |keys| !keys.uses(id)).await?;
+            let primary = self.holder()?.seal().keyring().primary().id();
+            self.check_ready("removing", id, primary, |keys| !keys.uses(id)).await?;
         }
         self.query_keys(&Request::Remove(id)).await
     }
@@ -83,8 +93,7 @@ impl Node {
     #[doc(hidden)]
     pub async fn read_keys(&self) -> Result<ReadKeys, KeysError> {
         let holder = Arc::clone(self.holder()?);
-        crate::context::tasks::run_on(&self.context.runtime, async move { holder.read().await })
-            .await?
+        crate::context::tasks::run_on(&self.context.runtime, holder.read()).await?
     }
 
     /// Returns the mode of encryption; `None` without keys.
@@ -96,23 +105,38 @@ impl Node {
         self.context.keys.as_ref().ok_or(KeysError::NoKeyring)
     }
 
-    /// Checks that a step locks no member out.
+    /// Checks that a step with the key `id` locks no member out. Members need the key `primary`
+    /// after it.
     async fn check_ready(
         &self,
         step: &'static str,
         id: KeyId,
+        primary: KeyId,
         is_ready: impl Fn(&MemberKeys) -> bool,
     ) -> Result<(), KeysError> {
         let report = self.query_keys(&Request::List).await?;
         if report.holding(id) == 0 && step == "removing" {
             return Err(KeyringError::Unknown { id }.into());
         }
-        let who = report.unconfirmed(is_ready);
+        let mut who = report.unconfirmed(is_ready);
+        who.extend(self.rebooting(primary).await?);
         if who.is_empty() {
             return Ok(());
         }
         let who = who.into_iter().map(|(name, why)| format!("{name} ({why})")).collect();
         Err(KeysError::Unconfirmed { step, id, who })
+    }
+
+    /// Returns the members that may soon return without this key, each with the reason.
+    async fn rebooting(&self, id: KeyId) -> Result<Vec<(String, String)>, KeysError> {
+        let key_age = lock(&self.holder()?.install_times).age(id);
+        let members = self.call(move |core, now| {
+            let with_reason = |name: &str| {
+                Some((name.to_owned(), reason_to_wait(now - core.left_at(name)?, key_age)?))
+            };
+            core.recently_left().filter_map(with_reason).collect()
+        });
+        Ok(members.await?)
     }
 
     async fn query_keys(&self, request: &Request) -> Result<KeyReport, KeysError> {

@@ -130,6 +130,52 @@ async fn reaped_member_still_blocks_rotation() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn rotation_waits_for_a_rebooting_member() {
+    let (network, old, new) = (Network::new(), new_key(), new_key());
+    let agents = encrypted_cluster(&network, &Keyring::new(old.clone()), 4).await;
+    let leave = async |at: usize| {
+        agents[at].leave().await.unwrap();
+        state(&agents[0], agents[at].name(), MemberState::Left).await;
+    };
+    leave(3).await;
+    sleep(Duration::from_secs(60)).await;
+    agents[0].install_key(&new).await.unwrap();
+    for agent in &agents[..2] {
+        let error = agent.use_key(new.id(), false).await.unwrap_err().to_string();
+        assert!(error.contains("n4 (left, and may be rebooting: wait up to "), "{error}");
+    }
+    // Neither a later leave nor a repeated installation prolongs the wait.
+    sleep(Duration::from_secs(200)).await;
+    leave(2).await;
+    agents[0].install_key(&new).await.unwrap();
+    agents[0].use_key(new.id(), true).await.unwrap();
+    let error = agents[0].remove_key(old.id(), false).await.unwrap_err().to_string();
+    assert!(error.contains("n4 (left") && !error.contains("n3"), "{error}");
+    sleep(Duration::from_secs(40)).await;
+    assert_eq!(agents[0].remove_key(old.id(), false).await.unwrap().left.len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn forced_leave_ends_the_wait_for_reboots() {
+    // The tombstone of the member ends within the longer pause.
+    for (pause, prune) in [(1, false), (1, true), (200, false), (200, true)] {
+        let (network, ring, new) = (Network::new(), Keyring::new(new_key()), new_key());
+        let agents = cluster_of(1..=2, |number| {
+            let mut options = options(number.into());
+            options.tombstone_retention = 60_000;
+            builder(&network, number).options(options).seal(changeable(&ring), Mode::Require)
+        });
+        let agents = agents.await;
+        agents[1].leave().await.unwrap();
+        sleep(Duration::from_secs(pause)).await;
+        agents[0].install_key(&new).await.unwrap();
+        agents[0].use_key(new.id(), false).await.unwrap_err();
+        assert_eq!(agents[0].force_leave("n2", prune).await.unwrap(), MemberState::Left);
+        agents[0].use_key(new.id(), false).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn rotation_in_a_larger_cluster_loses_no_member() {
     let network = Network::new();
     let (old, new) = (new_key(), new_key());
