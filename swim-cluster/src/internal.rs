@@ -11,7 +11,7 @@ pub use crate::driver::{
     kv_view::KvView,
 };
 #[cfg(feature = "seal")]
-pub use crate::keys::local_keys::ReadKeys;
+pub use crate::keys::{history::KeyHistory, local_keys::ReadKeys};
 #[cfg(feature = "kv")]
 pub use crate::kv::stored::{OpeningKeys, StoreError, StoredKeys};
 pub use crate::state::background_file::{BackgroundFile, Contents};

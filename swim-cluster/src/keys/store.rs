@@ -12,7 +12,8 @@ use swim_wire::seal::Keyring;
 
 use crate::keys::error::KeysError;
 use crate::keys::file::write_private;
-use crate::util::file::{is_unconfirmed, open_private};
+use crate::keys::history::KeyHistory;
+use crate::util::file::{self, Readers, is_unconfirmed, open_private};
 use crate::util::panics::catch;
 
 type Callback = dyn Fn(&Keyring) -> io::Result<()> + Send + Sync;
@@ -38,7 +39,12 @@ impl Store {
     /// Replaces the `current` keys by the `new` ones. This blocks.
     pub(super) fn replace(&self, current: &Keyring, new: &Keyring) -> Result<(), KeysError> {
         match self {
-            Self::File(path) => replace_file(path.clone(), &current.to_text(), &new.to_text()),
+            Self::File(path) => {
+                let _lock = lock_file(path);
+                replace_file(path.clone(), &current.to_text(), &new.to_text())?;
+                record_change(path, current, new);
+                Ok(())
+            }
             Self::Program(store) => catch(|| (store.0)(new))
                 .unwrap_or_else(|| Err(io::Error::other("its function has panicked")))
                 .map_err(KeysError::Store),
@@ -55,8 +61,31 @@ impl fmt::Debug for Store {
     }
 }
 
+/// Reads a keyring file that somebody else may have changed from the `current` keys. This blocks.
+pub(super) fn read_again(path: &Path, current: &Keyring) -> Result<Keyring, KeysError> {
+    let found = crate::keys::ring(path)?;
+    if found.to_text() != current.to_text() {
+        let _lock = lock_file(path);
+        record_change(path, current, &found);
+    }
+    Ok(found)
+}
+
+/// Adds a change to the history of a keyring file. The change counts even if that fails, as it does
+/// beside a mounted secret.
+fn record_change(keyring: &Path, old: &Keyring, new: &Keyring) {
+    let path = KeyHistory::path(keyring);
+    let written =
+        KeyHistory::read(keyring).and_then(|history| match history.after(Some(old), new) {
+            next if next == history => Ok(()),
+            next => file::replace(&path, next.to_text().as_bytes(), Readers::Owner),
+        });
+    if let Err(error) = written {
+        tracing::debug!("cannot write {path:?}: {error}");
+    }
+}
+
 fn replace_file(path: PathBuf, current: &str, new: &str) -> Result<(), KeysError> {
-    let _lock = lock_file(&path);
     let written = match is_edited(&path, [current, new]) {
         Ok(true) => return Err(KeysError::Edited { path }),
         Ok(false) => write_private(&path, new.as_bytes()),
