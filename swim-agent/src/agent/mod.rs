@@ -5,6 +5,7 @@ mod banner;
 #[cfg(feature = "catalog")]
 mod catalog;
 pub(crate) mod default_directory;
+mod key_history;
 pub(crate) mod logging;
 mod orphans;
 mod reload;

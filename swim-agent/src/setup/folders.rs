@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use swim_cli::output::failure::Failure;
 use swim_cluster::internal::file::{self, Readers};
-use swim_cluster::keys::Keyring;
 
 /// The places of the package's unit, and of one that was copied.
 const UNITS: [&str; 3] = [
@@ -107,9 +106,9 @@ pub(super) fn cannot_write(path: &Path) -> impl Fn(io::Error) -> Failure {
     move |error| Failure::Failed(format!("cannot write {}: {error}", path.display()))
 }
 
-/// Writes a keyring for the owner of its folder. The name of the agent's user would not do: since
+/// Writes a secret for the owner of its folder. The name of the agent's user would not do: since
 /// version 257, systemd maps another owner on disk to that user.
-pub(super) fn write_keyring(path: &Path, keys: &Keyring) -> io::Result<()> {
+pub(super) fn write_secret(path: &Path, text: &str) -> io::Result<()> {
     let folder = path.parent().ok_or(io::ErrorKind::InvalidFilename)?;
     create_folder(folder, 0o700)?;
     // This follows no link, which the agent's user could have put there for root.
@@ -120,7 +119,7 @@ pub(super) fn write_keyring(path: &Path, keys: &Keyring) -> io::Result<()> {
             let owner = folder.metadata()?;
             fchown(&*file, Some(owner.uid()), Some(owner.gid()))?;
         }
-        file.write_all(keys.to_text().as_bytes())
+        file.write_all(text.as_bytes())
     })
 }
 

@@ -19,7 +19,7 @@ use crate::setup::config_file::{self, Author, line};
 use crate::setup::folders::{self, Folders, cannot_write};
 use crate::setup::invitation::{self, Invitation};
 use crate::setup::own_seed::OwnSeed;
-use crate::setup::{paste, running_agent};
+use crate::setup::{keyring, paste, running_agent};
 
 const FILES: &str = "For root with the systemd unit, the files are /etc/swim/swim.toml and \
     /var/lib/swim/keyring. Otherwise both are in $XDG_CONFIG_HOME/swim or ~/.config/swim. A \
@@ -51,7 +51,8 @@ pub(crate) struct Args {
     /// Write both files into this folder.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     dir: Option<PathBuf>,
-    /// Change the settings of an earlier run. With an invitation, replace the keyring too.
+    /// Change the settings of an earlier run. With an invitation, replace the keyring too, unless
+    /// this host has replaced the invitation's key.
     #[arg(long)]
     replace: bool,
 }
@@ -83,9 +84,9 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         read => read?,
     };
     let new_keys = match (&invitation, &old_keys) {
-        (Some(invitation), None) => Some(invitation.keys.clone()),
-        (Some(Invitation { keys, .. }), Some(old)) => {
-            (args.replace && old.to_text() != keys.to_text()).then(|| keys.clone())
+        (Some(_), Some(_)) if !args.replace => None,
+        (Some(invitation), old) => {
+            keyring::invited_keys(invitation, old.as_ref(), &keyring, &config)?
         }
         (None, None) => {
             let key = Key::generate(Algorithm::default()).map_err(cannot("generate a key"))?;
@@ -117,13 +118,13 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let writes_config =
         !keeps_config && !file::read(&config, 1).is_ok_and(|old| old == text.as_bytes());
     if let Some(keys) = &new_keys {
-        folders::write_keyring(&keyring, keys).map_err(cannot_write(&keyring))?;
+        keyring::write(&keyring, old_keys.as_ref(), keys, invitation.is_some())?;
     }
     if writes_config {
         file::replace(&config, text.as_bytes(), Readers::All).map_err(cannot_write(&config))?;
     }
 
-    request.warn(&declared, new_keys.is_none());
+    request.warn(&declared, new_keys.is_none() && !args.replace);
     if matches!(folders, Folders::User(_)) && args.dir.is_none() && folders::has_unit() {
         print_stderr("warning: the systemd unit does not read these files: for it, use sudo");
     }
@@ -131,10 +132,13 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         let verb = if is_written { "wrote" } else { "kept" };
         format!("{verb} {}", printable(&path.to_string_lossy()))
     };
+    let was_set_up = old_keys.is_some() || author == Author::Init;
+    let advice = keyring::advice(&folders, new_keys.is_some(), writes_config);
     output::print(&format!(
-        "{}\n{}\nNext, run:\n{}",
+        "{}\n{}\n{}Next, run:\n{}",
         done(new_keys.is_some(), &keyring),
         done(writes_config, &config),
+        if was_set_up { advice } else { "" },
         folders.start_command(new_keys.is_some() || writes_config)
     ))
 }

@@ -5,6 +5,7 @@ mod folders;
 pub(crate) mod init;
 pub(crate) mod invitation;
 pub(crate) mod invite;
+mod keyring;
 mod own_seed;
 mod paste;
 mod running_agent;

@@ -100,6 +100,8 @@ fn invited_hosts_join_before_and_after_rotation() {
     a.ok(&["keys", "rm", &old_id]);
     let repeated = second.unchanged(|it| it.accept(&old, &[any_port]));
     assert!(repeated.status.success() && stderr(&repeated).contains("older than a rotation"));
+    let replaced = second.unchanged(|it| it.accept(&old, &[any_port, "--replace"]));
+    assert!(replaced.status.success() && stderr(&replaced).contains("the keyring stays"));
     succeeded(&first.unchanged(|it| it.init(&["--cluster=prod"])));
     succeeded(&first.unchanged(|it| it.accept(&old, &[])));
 
@@ -107,7 +109,8 @@ fn invited_hosts_join_before_and_after_rotation() {
     succeeded(&third.accept(&new, &[any_port]));
     succeeded(&stale.accept(&old, &[any_port]));
     assert!(stderr(&stale.unchanged(|it| it.accept(&new, &[any_port]))).contains("--replace"));
-    succeeded(&stale.accept(&new, &[any_port, "--replace"]));
+    assert!(succeeded(&stale.accept(&new, &[any_port, "--replace"])).contains("runs already"));
+    succeeded(&stale.unchanged(|it| it.accept(&old, &[any_port, "--replace"])));
     let _agents = (third.start("c"), stale.start("d"));
     a.until_states("a:alive b:alive c:alive d:alive");
 }
@@ -186,6 +189,36 @@ fn replace_keeps_the_other_settings() {
     let before = host.read("swim.toml");
     succeeded(&host.init(&["--cluster=test", "--replace"]));
     assert!(host.read("swim.toml").lines().skip(2).eq(before.lines().skip(2)));
+}
+
+#[test]
+fn key_replaced_by_file_counts_once_it_works() {
+    let (first, host) = (Host::first("by-file", free_port()), Host::new("by-file-other"));
+    let (old, new_key) = (first.invitation(), || succeeded(&run(&["keygen"])));
+    let replace = |host: &Host| host.accept(&old, &["--bind=127.0.0.1:0", "--replace"]);
+    succeeded(&replace(&host));
+    fs::write(host.0.join("keyring"), new_key()).unwrap();
+    assert!(succeeded(&replace(&host)).contains("`swim reload`"));
+    assert_eq!(host.read("keyring"), first.read("keyring"));
+
+    let next = new_key();
+    for host in [&first, &host] {
+        fs::write(host.0.join("keyring"), &next).unwrap();
+    }
+    let _agents = (first.start("a"), host.start("b"));
+    until("the new key is recorded", || host.read("keyring.history").lines().count() == 3);
+    assert!(stderr(&host.unchanged(replace)).contains("the keyring stays"));
+}
+
+#[test]
+fn host_can_return_from_another_cluster() {
+    let [first, other] = [("home", 1), ("away", 2)].map(|(name, port)| Host::first(name, port));
+    succeeded(&other.init(&["--cluster=test", "--replace"]));
+    let host = Host::new("traveller");
+    for inviter in [&first, &other, &first] {
+        succeeded(&host.accept(&inviter.invitation(), &["--replace"]));
+        assert_eq!(host.read("keyring"), inviter.read("keyring"));
+    }
 }
 
 #[test]

@@ -1,0 +1,137 @@
+//! Decides which keys of an invitation `swim init` writes.
+//!
+//! **No run brings back an old key.** It may have leaked, and the cluster no longer accepts it.
+
+use std::path::Path;
+
+use swim_cli::output::failure::{Failure, print_stderr};
+use swim_cli::output::printable;
+use swim_cluster::internal::KeyHistory;
+use swim_cluster::keys::Keyring;
+
+use crate::settings::Declared;
+use crate::setup::folders::{self, Folders, cannot_write};
+use crate::setup::invitation::Invitation;
+
+/// Returns the keys that replace the `held` ones at `path`, or `None` if those stay.
+pub(super) fn invited_keys(
+    invitation: &Invitation,
+    held: Option<&Keyring>,
+    path: &Path,
+    config: &Path,
+) -> Result<Option<Keyring>, Failure> {
+    // The keys of another cluster are not newer. A host may move there, and come back.
+    let cluster = Declared::read(&[config.to_owned()]).ok().and_then(|it| it.cluster);
+    let is_moving = cluster.is_some_and(|it| it != invitation.cluster);
+    let history = if is_moving { KeyHistory::default() } else { read_history(path)? };
+    if let Some(keys) = merge(&invitation.keys, held, &history) {
+        return Ok(held.is_none_or(|it| it.to_text() != keys.to_text()).then_some(keys));
+    }
+    let why = format!(
+        "the invitation is older than a rotation, in which this host has replaced its key {}: get \
+         a new one with `swim invite`, or delete {} to return to that key",
+        invitation.keys.primary().id(),
+        printable(&KeyHistory::path(path).to_string_lossy())
+    );
+    if held.is_none() {
+        return Err(Failure::Usage(why));
+    }
+    print_stderr(&format!("warning: the keyring stays, because {why}"));
+    Ok(None)
+}
+
+/// Returns the keys of a host that accepts the `invited` ones, or `None` if those are outdated.
+fn merge(invited: &Keyring, held: Option<&Keyring>, history: &KeyHistory) -> Option<Keyring> {
+    let primary = invited.primary();
+    let is_current = held.is_some_and(|it| it.primary().id() == primary.id());
+    // The latest key may repair a keyring that is lost, or was overwritten by mistake.
+    let is_replaced = history.contains(primary.id()) && history.latest() != Some(primary.id());
+    if is_replaced && !is_current {
+        return None;
+    }
+    // The host may have got the next key of a rotation since the invitation.
+    let mut keys = held.filter(|_| is_current).cloned().unwrap_or(Keyring::new(primary.clone()));
+    for key in invited.keys() {
+        let is_held = held.is_some_and(|it| it.get(key.id()).is_some());
+        if is_held || !history.contains(key.id()) {
+            // A full keyring keeps its own keys.
+            let _ = keys.install(key.clone());
+        }
+    }
+    Some(keys)
+}
+
+fn read_history(keyring: &Path) -> Result<KeyHistory, Failure> {
+    KeyHistory::read(keyring).map_err(|error| {
+        let path = KeyHistory::path(keyring);
+        Failure::Failed(format!("cannot read {}: {error}", printable(&path.to_string_lossy())))
+    })
+}
+
+/// Writes the `new` keys, and adds them to the history. The agent would miss them if an operator
+/// replaced the file while it is down.
+pub(super) fn write(
+    path: &Path,
+    held: Option<&Keyring>,
+    new: &Keyring,
+    is_invited: bool,
+) -> Result<(), Failure> {
+    // A generated key replaces none. If it was a mistake, an invitation must undo it.
+    let history = if is_invited { read_history(path)? } else { KeyHistory::default() };
+    folders::write_secret(path, &new.to_text()).map_err(cannot_write(path))?;
+    let path = KeyHistory::path(path);
+    folders::write_secret(&path, &history.after(held, new).to_text()).map_err(cannot_write(&path))
+}
+
+/// Returns the line that says how a running agent gets the changed files, if the command to start
+/// it does not.
+pub(super) fn advice(folders: &Folders, has_new_keys: bool, has_new_config: bool) -> &'static str {
+    match folders {
+        Folders::User(_) if has_new_config => "If the agent runs already, restart it.\n",
+        Folders::User(_) if has_new_keys => "If the agent runs already, run `swim reload`.\n",
+        _ => "",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use swim_cluster::keys::{Algorithm, Key};
+
+    use super::*;
+
+    #[test]
+    fn invitation_brings_back_no_former_key() {
+        let keys = [(); 3].map(|()| Key::generate(Algorithm::default()).unwrap());
+        // Each digit is a key, and the primary one is first.
+        let ring = |digits: &str| {
+            let lines = digits.bytes().map(|it| keys[usize::from(it - b'0')].to_text().to_string());
+            Keyring::parse(Vec::from_iter(lines).join("\n").as_bytes()).ok()
+        };
+        // The host had these keyrings in turn. An empty one is lost, and an empty result refused.
+        for (life, invited, expected) in [
+            (&["0", "01", "10", "1"][..], "0", ""),
+            (&["0", "01", "10", "1"], "01", ""),
+            (&["0", "01", "10", "1"], "10", "1"),
+            (&["0", "01", "10"], "0", ""),
+            (&["0", "01"], "0", "01"),
+            (&["0", "01"], "1", "1"),
+            (&["0", "02", "0"], "02", "0"),
+            (&["0"], "01", "01"),
+            (&["0"], "10", "10"),
+            (&["0", "1", "0"], "0", "0"),
+            (&["0", "1", ""], "0", ""),
+            (&["0", "1", ""], "1", "1"),
+        ] {
+            let (mut history, mut held) = (KeyHistory::default(), None);
+            for next in life.iter().map(|it| ring(it)) {
+                if let Some(next) = &next {
+                    history = history.after(held.as_ref(), next);
+                }
+                held = next;
+            }
+            let merged = merge(&ring(invited).unwrap(), held.as_ref(), &history);
+            let [merged, expected] = [merged, ring(expected)].map(|it| format!("{it:?}"));
+            assert_eq!(merged, expected, "{life:?} gets {invited}");
+        }
+    }
+}
