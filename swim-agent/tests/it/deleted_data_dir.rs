@@ -4,7 +4,6 @@
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use rustix::process::{Signal, WaitOptions, waitpid};
 
@@ -79,17 +78,6 @@ fn problems(agent: &Agent) -> String {
     agent.get("/v1/info")["data_dir_problems"].to_string()
 }
 
-/// Waits until the agent writes none of these files. It misses a change to one that it is writing.
-fn until_written(agent: &Agent, data: &Path, files: &[&str]) {
-    // A write that takes longer shows as a problem.
-    const HANG: Duration = Duration::from_secs(3);
-    let is_old = |file: &&str| {
-        let changed = fs::metadata(data.join(file)).unwrap().modified().unwrap();
-        changed.elapsed().is_ok_and(|age| age > HANG)
-    };
-    until("no write is under way", || files.iter().all(is_old) && problems(agent) == "[]");
-}
-
 fn assert_restart_finds_all(data: &Path) {
     let agent = start(data);
     assert_eq!(agent.members()["a"]["metadata"]["role"], "primary");
@@ -135,13 +123,10 @@ fn each_replaced_file_comes_back() {
         let length = fs::metadata(data.join(file)).unwrap().len();
         fs::write(data.join(file), " ".repeat(length as usize)).unwrap();
     };
-    let files = ["state", "services.json", "handlers.json"];
-    for file in files {
-        until_written(&agent, &data, &files);
+    for (file, _) in FILES.into_iter().filter(|(file, _)| !["lock", "keyring"].contains(file)) {
         while_paused(&agent, || overwrite(file));
         until_stored(&data);
     }
-    until_written(&agent, &data, &files);
     while_paused(&agent, || ["state", "services.json"].map(overwrite));
     agent.process.signal(Signal::TERM);
     assert!(agent.process.wait().success());

@@ -3,7 +3,7 @@
 //! Its owner reads it once, marks it as outdated after each change, and offers the new contents
 //! now and then. One write runs at a time, and a failed one leaves the file outdated.
 
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -193,7 +193,8 @@ impl Shared {
     fn write(&self, contents: Contents, started: Instant) {
         let written = self.directory.write(&self.path, || {
             let bytes = contents()?;
-            file::replace(&self.path, &bytes, self.readers).map(|()| bytes.len())
+            self.directory.replace(&self.path, self.readers, |file| file.write_all(&bytes))?;
+            Ok(bytes.len())
         });
         self.state.send_modify(|state| {
             let bytes = *written.as_ref().unwrap_or(&0);

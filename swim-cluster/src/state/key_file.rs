@@ -133,7 +133,7 @@ impl KeyFile {
         for (key, value) in &self.keys {
             append_change(END, key, Some(value), &mut bytes);
         }
-        file::replace(&self.path, &bytes, Readers::OwnerInPlace)?;
+        self.directory.replace(&self.path, Readers::OwnerInPlace, |file| file.write_all(&bytes))?;
         (self.length, self.compact) = (bytes.len() as u64, bytes.len() as u64);
         File::options().write(true).open(&self.path)
     }
@@ -142,7 +142,7 @@ impl KeyFile {
         let file = self.file.insert(file);
         if !bytes.is_empty() {
             file.seek(SeekFrom::Start(self.length))?;
-            file.write_all(bytes)?;
+            self.directory.append(&self.path, file, bytes)?;
             file.sync_data()?;
             self.length += bytes.len() as u64;
         }
@@ -152,7 +152,10 @@ impl KeyFile {
     /// Removes the bytes of a failed write, which needs no room on the disk. Returns false if that
     /// fails too.
     fn cut_off(&mut self) -> bool {
-        let cut = |file: &File| file.set_len(self.length).and_then(|()| file.sync_data()).is_ok();
+        let cut = |file: &File| {
+            self.directory.truncate(&self.path, file, self.length).is_ok()
+                && file.sync_data().is_ok()
+        };
         self.file = self.file.take().filter(cut);
         self.file.is_some()
     }

@@ -351,7 +351,7 @@ impl WriterThread {
                 restored = self.disk.access(|| {
                     // A loss that is known already is not reported again.
                     note_losses(&mut self.store);
-                    self.store.restore(&self.disk.data_dir)
+                    self.store.restore()
                 });
                 check_at = Instant::now() + CHECK_INTERVAL;
             }

@@ -58,12 +58,7 @@ pub fn replace_with(
     readers: Readers,
     write: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> io::Result<()> {
-    let new = NewFile::write_with(path, readers, write)?;
-    // A directory that cannot be synced is an error while the old file is still in place.
-    let sync = directory_sync(path)?;
-    sync()?;
-    new.rename()?;
-    sync().map_err(|error| io::Error::new(error.kind(), Unconfirmed(error)))
+    NewFile::write_with(path, readers, write)?.commit()
 }
 
 /// Like [`replace`], but replaces the target of a symbolic link. For paths that users choose.
@@ -91,7 +86,7 @@ impl NewFile {
         Self::write_with(target, readers, |file| file.write_all(bytes))
     }
 
-    fn write_with(
+    pub(crate) fn write_with(
         target: &Path,
         readers: Readers,
         write: impl FnOnce(&mut File) -> io::Result<()>,
@@ -109,6 +104,15 @@ impl NewFile {
         write(&mut file)?;
         file.sync_all()?;
         Ok(new)
+    }
+
+    /// Replaces the target, and stores that on disk. The errors are those of [`replace`].
+    pub(crate) fn commit(self) -> io::Result<()> {
+        // A directory that cannot be synced is an error while the old file is still in place.
+        let sync = directory_sync(&self.target)?;
+        sync()?;
+        self.rename()?;
+        sync().map_err(|error| io::Error::new(error.kind(), Unconfirmed(error)))
     }
 
     /// Replaces the target. Only [`sync_directory_of`] stores that on disk.
@@ -171,7 +175,7 @@ pub(crate) fn sync_directory_of(path: &Path) -> io::Result<()> {
 }
 
 /// Returns a function that syncs the directory of a file, and needs no further descriptor.
-fn directory_sync(path: &Path) -> io::Result<impl Fn() -> io::Result<()>> {
+fn directory_sync(path: &Path) -> io::Result<impl Fn() -> io::Result<()> + use<>> {
     let directory = if cfg!(unix) { Some(File::open(path.with_file_name("."))?) } else { None };
     Ok(move || directory.as_ref().map_or(Ok(()), File::sync_all))
 }
