@@ -4,7 +4,12 @@
 //! kind of a frame says whether it ends its write, so a crash never leaves half of a write. Values
 //! are arbitrary bytes, so payloads are escaped: no part of a torn value can pass for a frame.
 //!
-//! A change of this format needs another file name, because any other header counts as damage.
+//! Until a sync returns, the disk may store the blocks of a write in any order. So the last frame
+//! says where its write began, and the last write of a file counts only if all of it is intact.
+//! Earlier writes were confirmed, so damage to them costs only the damaged keys.
+//!
+//! Unknown kinds and fields are skipped. Any other change of this format needs another file name,
+//! because another header counts as damage.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -16,7 +21,7 @@ use prost::Message;
 use crate::error::state::StateError;
 use crate::state::data_dir::DataDir;
 use crate::state::directory_lock::is_at_path;
-use crate::state::frame;
+use crate::state::frame::{self, Damage};
 use crate::state::store::{KEY_FILE, SLACK};
 use crate::util::file::{self, Readers};
 
@@ -37,6 +42,9 @@ struct ChangeBody {
     key: String,
     #[prost(bytes = "vec", optional, tag = "2")]
     value: Option<Vec<u8>>,
+    /// In an [`END`], the bytes of the earlier frames of its write. Release 0.11.0 stores none.
+    #[prost(uint32, tag = "3")]
+    earlier_bytes: u32,
 }
 
 /// A write that has failed.
@@ -131,7 +139,7 @@ impl KeyFile {
         }
         let mut bytes = HEADER.to_vec();
         for (key, value) in &self.keys {
-            append_change(END, key, Some(value), &mut bytes);
+            append_change(END, key, Some(value), 0, &mut bytes);
         }
         self.directory.replace(&self.path, Readers::OwnerInPlace, |file| file.write_all(&bytes))?;
         (self.length, self.compact) = (bytes.len() as u64, bytes.len() as u64);
@@ -164,15 +172,68 @@ impl KeyFile {
 fn encode(changes: &Changes) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (at, (key, value)) in changes.iter().enumerate() {
-        let kind = if at + 1 == changes.len() { END } else { PART };
-        append_change(kind, key, value.as_ref(), &mut bytes);
+        let (kind, earlier_bytes) =
+            if at + 1 == changes.len() { (END, bytes.len() as u32) } else { (PART, 0) };
+        append_change(kind, key, value.as_ref(), earlier_bytes, &mut bytes);
     }
     bytes
 }
 
-fn append_change(kind: u8, key: &str, value: Option<&Vec<u8>>, out: &mut Vec<u8>) {
-    let body = ChangeBody { key: key.to_owned(), value: value.cloned() };
+fn append_change(
+    kind: u8,
+    key: &str,
+    value: Option<&Vec<u8>>,
+    earlier_bytes: u32,
+    out: &mut Vec<u8>,
+) {
+    let body = ChangeBody { key: key.to_owned(), value: value.cloned(), earlier_bytes };
     frame::append(kind, &frame::escape(&body.encode_to_vec()), out);
+}
+
+/// The result of applying all writes that have their last frame.
+#[derive(Default)]
+struct Replay {
+    keys: BTreeMap<String, Vec<u8>>,
+    unfinished: Vec<ChangeBody>,
+    /// Bytes of the write that the last intact frame ends, if it ends one.
+    last_write: usize,
+    damage: Damage,
+}
+
+impl Replay {
+    fn of(bytes: &[u8]) -> Self {
+        let mut replay = Self::default();
+        replay.damage = frame::scan(bytes, |kind, payload| replay.handle_frame(kind, payload));
+        replay
+    }
+
+    fn handle_frame(&mut self, kind: u8, escaped: &[u8]) {
+        self.last_write = 0;
+        let payload = frame::unescape(escaped);
+        match (kind, ChangeBody::decode(&payload[..])) {
+            (PART, Ok(change)) => self.unfinished.push(change),
+            (END, Ok(last)) => {
+                let length = frame::OVERHEAD + escaped.len();
+                self.last_write = length.saturating_add(last.earlier_bytes as usize);
+                for ChangeBody { key, value, .. } in self.unfinished.drain(..).chain([last]) {
+                    match value {
+                        Some(value) => self.keys.insert(key, value),
+                        None => self.keys.remove(&key),
+                    };
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the keys without the last write, if that has a gap.
+    fn into_keys(self, bytes: &[u8]) -> BTreeMap<String, Vec<u8>> {
+        let start = (bytes.len() - self.damage.torn).saturating_sub(self.last_write);
+        match self.damage.stretches.last() {
+            Some((offset, length)) if offset + length > start => Self::of(&bytes[..start]).keys,
+            _ => self.keys,
+        }
+    }
 }
 
 fn read_keys(path: &Path) -> io::Result<BTreeMap<String, Vec<u8>>> {
@@ -180,20 +241,8 @@ fn read_keys(path: &Path) -> io::Result<BTreeMap<String, Vec<u8>>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
         bytes => bytes?,
     };
-    let (mut keys, mut unfinished) = (BTreeMap::new(), Vec::new());
-    let damage = frame::scan(&bytes, |kind, payload| {
-        if matches!(kind, PART | END) {
-            unfinished.extend(ChangeBody::decode(&frame::unescape(payload)[..]));
-        }
-        if kind == END {
-            for ChangeBody { key, value } in unfinished.drain(..) {
-                match value {
-                    Some(value) => keys.insert(key, value),
-                    None => keys.remove(&key),
-                };
-            }
-        }
-    });
+    let replay = Replay::of(&bytes);
+    let Replay { damage, unfinished, .. } = &replay;
     if !bytes.starts_with(HEADER) || !damage.stretches.is_empty() {
         let copy = path.with_extension("damaged");
         file::replace(&copy, &bytes, Readers::Owner)?;
@@ -204,7 +253,7 @@ fn read_keys(path: &Path) -> io::Result<BTreeMap<String, Vec<u8>>> {
     } else if damage.torn > 0 || !unfinished.is_empty() {
         tracing::warn!("{path:?}: an unfinished write of keys at its end was cut off");
     }
-    Ok(keys)
+    Ok(replay.into_keys(&bytes))
 }
 
 #[cfg(test)]

@@ -35,6 +35,24 @@ fn torn_write_is_lost_as_a_whole() {
 }
 
 #[test]
+fn last_write_with_a_gap_is_lost_whole() {
+    let place = tempfile::tempdir().unwrap();
+    let mut file = open(place.path());
+    file.write(changes(&[("a", b"old"), ("b", b"old"), ("c", b"old")])).unwrap();
+    let (before, confirmed) = (file.keys.clone(), file.length as usize);
+    file.write(changes(&[("a", b"new"), ("b", b""), ("c", b"new"), ("d", b"new")])).unwrap();
+    let whole = fs::read(&file.path).unwrap();
+    for start in confirmed..whole.len() {
+        for length in [4, 16, 40] {
+            let mut bytes = whole.clone();
+            bytes[start..whole.len().min(start + length)].fill(0);
+            fs::write(&file.path, &bytes).unwrap();
+            assert_eq!(open(place.path()).keys, before, "{length} zeros at {start}");
+        }
+    }
+}
+
+#[test]
 fn damage_costs_one_key_and_is_kept() {
     let place = tempfile::tempdir().unwrap();
     let mut file = open(place.path());
@@ -96,6 +114,18 @@ fn format_of_the_file_stays() {
     let mut file = open(place.path());
     file.write(changes(&[("a", b"1")])).unwrap();
     file.write(changes(&[("a", b""), ("b", b"\xf5\xf6")])).unwrap();
-    let golden = b"SWIMKV\x00\x01\xf5\x02\x06\x00\x00\x00\xbf\xa4\xf3v\x0a\x01a\x12\x01\x31\xf5\x01\x03\x00\x00\x00\x33\x20Y\xb6\x0a\x01a\xf5\x02\x09\x00\x00\x00h\xaf\xdfP\x0a\x01b\x12\x02\xf6\x00\xf6\x01";
+    let golden = b"SWIMKV\x00\x01\xf5\x02\x06\x00\x00\x00\xbf\xa4\xf3\x76\x0a\x01\x61\x12\x01\x31\xf5\x01\x03\x00\x00\x00\x33\x20\x59\xb6\x0a\x01\x61\xf5\x02\x0b\x00\x00\x00\x83\x48\xb8\xfe\x0a\x01\x62\x12\x02\xf6\x00\xf6\x01\x18\x0d";
     assert_eq!(fs::read(&file.path).unwrap(), golden);
+}
+
+#[test]
+fn file_of_the_first_release_opens() {
+    let place = tempfile::tempdir().unwrap();
+    let golden = b"SWIMKV\x00\x01\xf5\x02\x06\x00\x00\x00\xbf\xa4\xf3v\x0a\x01a\x12\x01\x31\xf5\x01\x03\x00\x00\x00\x33\x20Y\xb6\x0a\x01a\xf5\x02\x09\x00\x00\x00h\xaf\xdfP\x0a\x01b\x12\x02\xf6\x00\xf6\x01";
+    fs::write(KeyFile::path_in(place.path()), golden).unwrap();
+    let mut file = open(place.path());
+    assert_eq!(file.keys, [("b".to_owned(), b"\xf5\xf6".to_vec())].into());
+    file.write(changes(&[("c", b"1"), ("d", b"2")])).unwrap();
+    assert_eq!(Vec::from_iter(open(place.path()).keys.into_keys()), ["b", "c", "d"]);
+    assert!(!place.path().join("kv.damaged").exists());
 }
