@@ -68,8 +68,18 @@ fn checksum(kind: u8, length: [u8; 4], payload: &[u8]) -> u32 {
 pub(super) struct Damage {
     /// Offset and length of each damaged part that is followed by intact frames.
     pub(super) stretches: Vec<(usize, usize)>,
-    /// Bytes after the last intact frame: a record that was not finished when the process ended.
+    /// Bytes after the last intact frame.
     pub(super) torn: usize,
+    /// Whether those are something else than the start of a frame, which is all that a killed
+    /// process leaves. They may then have been any number of confirmed records.
+    pub(super) has_damaged_end: bool,
+}
+
+impl Damage {
+    /// Returns true if more than an unfinished record may be lost.
+    pub(super) fn is_loss(&self) -> bool {
+        self.has_damaged_end || !self.stretches.is_empty()
+    }
 }
 
 /// Calls `each` for every intact frame after the header, in order. O(bytes).
@@ -91,7 +101,20 @@ pub(super) fn scan(bytes: &[u8], mut each: impl FnMut(u8, &[u8])) -> Damage {
         end = at;
     }
     damage.torn = bytes.len() - end;
+    damage.has_damaged_end = !is_start_of_frame(&bytes[end..]);
     damage
+}
+
+/// Returns true if `bytes` can be a frame without its end.
+fn is_start_of_frame(bytes: &[u8]) -> bool {
+    match *bytes {
+        [MARK, _, a, b, c, d, ..] => {
+            let payload = u32::from_le_bytes([a, b, c, d]) as usize;
+            payload <= MAX_PAYLOAD && bytes.len() < OVERHEAD + payload
+        }
+        [] | [MARK, ..] => true,
+        _ => false,
+    }
 }
 
 /// Returns the frame at the start of `bytes`, if it is intact. Long payloads are checked only
@@ -139,6 +162,7 @@ mod tests {
             assert_eq!(frames, some()[..frames.len()], "cut at {end}");
             let kept = file(&frames).len().min(end.max(HEADER.len()));
             assert_eq!((damage.stretches.len(), damage.torn), (0, end.saturating_sub(kept)));
+            assert!(!damage.is_loss(), "cut at {end}");
         }
     }
 
@@ -178,7 +202,7 @@ mod tests {
             let (frames, damage) = read(&bytes);
             prop_assert_eq!(frames, some());
             let stretch = (!garbage.is_empty()).then_some((offset, garbage.len()));
-            prop_assert_eq!(damage, Damage { stretches: stretch.into_iter().collect(), torn: 0 });
+            prop_assert_eq!(damage, Damage { stretches: stretch.into_iter().collect(), ..Damage::default() });
         }
     }
 }

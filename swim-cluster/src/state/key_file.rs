@@ -30,6 +30,9 @@ const HEADER: &[u8; frame::HEADER.len()] = b"SWIMKV\x00\x01";
 const PART: u8 = 1;
 /// Kind of the last frame of a write.
 const END: u8 = 2;
+/// Kind of the first frame, which has the number of keys at the last compaction. A file with fewer
+/// writes has lost its end. Release 0.11.0 stores none.
+const COUNT: u8 = 3;
 /// The keys of a member take at most 8 MiB when compacted, and so does one write.
 const MAX_MEBIBYTES: u64 = 64;
 
@@ -138,6 +141,7 @@ impl KeyFile {
             return Ok(file);
         }
         let mut bytes = HEADER.to_vec();
+        frame::append(COUNT, &frame::escape(&(self.keys.len() as u64).encode_to_vec()), &mut bytes);
         for (key, value) in &self.keys {
             append_change(END, key, Some(value), 0, &mut bytes);
         }
@@ -197,6 +201,8 @@ struct Replay {
     unfinished: Vec<ChangeBody>,
     /// Bytes of the write that the last intact frame ends, if it ends one.
     last_write: usize,
+    /// Keys of the [`COUNT`] that have not followed it.
+    keys_due: u64,
     damage: Damage,
 }
 
@@ -211,8 +217,10 @@ impl Replay {
         self.last_write = 0;
         let payload = frame::unescape(escaped);
         match (kind, ChangeBody::decode(&payload[..])) {
+            (COUNT, _) => self.keys_due = u64::decode(&payload[..]).unwrap_or_default(),
             (PART, Ok(change)) => self.unfinished.push(change),
             (END, Ok(last)) => {
+                self.keys_due = self.keys_due.saturating_sub(1);
                 let length = frame::OVERHEAD + escaped.len();
                 self.last_write = length.saturating_add(last.earlier_bytes as usize);
                 for ChangeBody { key, value, .. } in self.unfinished.drain(..).chain([last]) {
@@ -243,9 +251,9 @@ fn read_keys(path: &Path) -> io::Result<BTreeMap<String, Vec<u8>>> {
     };
     let replay = Replay::of(&bytes);
     let Replay { damage, unfinished, .. } = &replay;
-    if !bytes.starts_with(HEADER) || !damage.stretches.is_empty() {
-        let copy = path.with_extension("damaged");
-        file::replace(&copy, &bytes, Readers::Owner)?;
+    let is_cut_short = replay.keys_due > 0;
+    if !bytes.starts_with(HEADER) || damage.is_loss() || is_cut_short {
+        let copy = file::keep_damaged(path)?;
         tracing::warn!(
             "{path:?} is damaged, so stored keys may be missing or outdated: check them with \
              `swim kv list`; a copy of the file is in {copy:?}"

@@ -72,6 +72,22 @@ pub fn replace_target(path: &Path, bytes: &[u8], readers: Readers) -> io::Result
     }
 }
 
+/// Keeps a file that is about to be [replaced](replace) as `NAME.damaged`, and returns that path.
+///
+/// # Errors
+/// Returns the error of the system.
+pub fn keep_damaged(path: &Path) -> io::Result<PathBuf> {
+    let kept = path.with_extension("damaged");
+    let _ = fs::remove_file(&kept);
+    // A link needs no room on a full disk, but some file systems have no links.
+    if fs::hard_link(path, &kept).is_err() {
+        let copy = |to: &mut File| io::copy(&mut File::open(path)?, to).map(drop);
+        replace_with(&kept, Readers::Owner, copy)?;
+    }
+    make_private(&kept);
+    Ok(kept)
+}
+
 /// The next contents of a file, in `NAME.new` beside it, or in `.NAME.new` for a secret. That file
 /// is removed if this is dropped before the rename.
 pub(crate) struct NewFile {

@@ -64,8 +64,35 @@ fn damage_costs_one_key_and_is_kept() {
         let mut bytes = whole.clone();
         bytes[at] ^= 1;
         fs::write(&file.path, &bytes).unwrap();
-        assert_eq!(open(place.path()).keys.len(), if at < HEADER.len() { 3 } else { 2 }, "{at}");
+        let is_in_a_key = at >= file.compact as usize;
+        assert_eq!(open(place.path()).keys.len(), if is_in_a_key { 2 } else { 3 }, "{at}");
         assert_eq!(fs::read(place.path().join("kv.damaged")).unwrap(), bytes);
+    }
+}
+
+#[test]
+fn lost_end_is_damage_and_is_kept() {
+    let place = tempfile::tempdir().unwrap();
+    let (mut file, copy) = (open(place.path()), place.path().join("kv.damaged"));
+    let assert_kept = |path: &Path, bytes: &[u8]| {
+        fs::write(path, bytes).unwrap();
+        assert!(open(place.path()).keys.len() < 3);
+        assert_eq!(fs::read(&copy).unwrap(), bytes);
+        fs::remove_file(&copy).unwrap();
+    };
+    for key in ["a", "b", "c"] {
+        file.write(changes(&[(key, b"1")])).unwrap();
+    }
+    let appended = fs::read(&file.path).unwrap();
+    for end in 0..appended.len() {
+        assert_kept(&file.path, &[&appended[..end], &vec![0; appended.len() - end]].concat());
+    }
+    file.distrust();
+    file.write(Changes::new()).unwrap();
+    let compacted = fs::read(&file.path).unwrap();
+    let first_key = compacted.len() - 3 * encode(&changes(&[("a", b"1")])).len();
+    for end in first_key..compacted.len() {
+        assert_kept(&file.path, &compacted[..end]);
     }
 }
 
@@ -114,7 +141,7 @@ fn format_of_the_file_stays() {
     let mut file = open(place.path());
     file.write(changes(&[("a", b"1")])).unwrap();
     file.write(changes(&[("a", b""), ("b", b"\xf5\xf6")])).unwrap();
-    let golden = b"SWIMKV\x00\x01\xf5\x02\x06\x00\x00\x00\xbf\xa4\xf3\x76\x0a\x01\x61\x12\x01\x31\xf5\x01\x03\x00\x00\x00\x33\x20\x59\xb6\x0a\x01\x61\xf5\x02\x0b\x00\x00\x00\x83\x48\xb8\xfe\x0a\x01\x62\x12\x02\xf6\x00\xf6\x01\x18\x0d";
+    let golden = b"SWIMKV\x00\x01\xf5\x03\x00\x00\x00\x00\xcd\x8d\x82\x81\xf5\x02\x06\x00\x00\x00\xbf\xa4\xf3\x76\x0a\x01\x61\x12\x01\x31\xf5\x01\x03\x00\x00\x00\x33\x20\x59\xb6\x0a\x01\x61\xf5\x02\x0b\x00\x00\x00\x83\x48\xb8\xfe\x0a\x01\x62\x12\x02\xf6\x00\xf6\x01\x18\x0d";
     assert_eq!(fs::read(&file.path).unwrap(), golden);
 }
 
