@@ -236,17 +236,16 @@ def disk(world):
     healed = restart(world, host)
     metadata = host.members()[host.name]["metadata"].get("full")
     host.run("meta", "rm", "full")
-    host.end()
     with small.full():
-        host.start()
-        code = host.process.popen.wait(60)
+        started = restart(world, host)
+        host.end()
     run(f"umount {host.data}")
     host.data = former_directory
     host.start()
     return (f"full: logged and counted, one view {duration_text(live)}; written {duration_text(written)} after there is room; restarted: "
-            f"one view after {duration_text(healed)}; full at the start: exit {code}, `{host.logged('full|space')}`",
+            f"one view after {duration_text(healed)}; restarted while full: after {duration_text(started)}",
             [*errors, *([] if metadata == f"{turn}" + "x" * 200 else [f"lost: {metadata}"]),
-             *([] if code == 1 else ["started on a full disk"]),
+             *(["no restart on a full disk"] if started is None else []),
              *false_deaths(event for event in world.events("died") if event[1] != host.name)])
 
 

@@ -2,6 +2,7 @@
 #![cfg(unix)]
 
 use std::path::Path;
+use std::process::Output;
 use std::{fs, thread};
 
 use crate::bad_files::on_tiny_disk;
@@ -63,9 +64,9 @@ fn concurrent_writes_leave_what_the_agent_showed() {
     assert_eq!(keys(&start(&place, &[])), shown);
 }
 
-#[test]
-fn full_disk_refuses_only_what_needs_it() {
-    let script = r#"start() {
+/// Starts an agent on a small disk, and then runs a script.
+fn run_on_tiny_disk(test: &str, script: &str) -> Option<Output> {
+    let prelude = r#"start() {
             "$SWIM" agent --name a --bind 127.0.0.1:0 --http-addr 127.0.0.1:0 --log-level off \
                 --data-dir "$D/data" > "$D.out" & P=$!
             I=0; until grep -qx up "$D.out" || [ $I = 600 ]; do sleep 0.1; I=$((I + 1)); done
@@ -73,17 +74,33 @@ fn full_disk_refuses_only_what_needs_it() {
         }
         kv() { "$SWIM" kv "$@" > /dev/null; echo "code $?"; }
         list() { "$SWIM" kv list | awk 'NR > 1 { printf "%s ", $2 }'; echo; }
-        start 2> /dev/null; kv set before 1
+        start 2> /dev/null"#;
+    on_tiny_disk(&directory(test), &format!("{prelude}\n{script}"))
+}
+
+#[test]
+fn full_disk_refuses_only_what_needs_it() {
+    let script = r#"kv set before 1
         head -c 65536 /dev/zero > "$D/fill" 2> /dev/null
         head -c 9000 /dev/zero | kv set refused -
         kv set ephemeral 1 --ephemeral; list
         rm "$D/fill"; kv set after 1
         { kill -KILL $P; wait $P; start; } 2> /dev/null; list; kill -KILL $P"#;
-    let Some(output) = on_tiny_disk(&directory("stored-full"), script) else { return };
+    let Some(output) = run_on_tiny_disk("stored-full", script) else { return };
     let (said, errors) = (stdout(&output), stderr(&output));
     let expected = "code 0\ncode 1\ncode 0\nbefore ephemeral \ncode 0\nafter before \n";
     assert_eq!(said, expected, "{errors}");
     assert!(errors.contains("nothing has changed: No space left"), "{errors}");
+}
+
+#[test]
+fn restart_on_a_read_only_disk_keeps_keys() {
+    let script = r#"kv set before 1
+        { kill -KILL $P; wait $P; } 2> /dev/null
+        mount -o remount,bind,ro "$D"; start 2> /dev/null
+        kv set refused 1; list; kill -KILL $P"#;
+    let Some(output) = run_on_tiny_disk("stored-read-only", script) else { return };
+    assert_eq!(stdout(&output), "code 0\ncode 1\nbefore \n", "{}", stderr(&output));
 }
 
 #[test]

@@ -145,8 +145,13 @@ pub(super) fn lost() -> io::Error {
 pub(super) fn lock_file(directory: &Path) -> Result<File, StateError> {
     let path = directory.join(LOCK_FILE);
     // Any user who can read the file can take its lock.
-    let file =
-        open_private(&path).map_err(|source| StateError::Io { path: path.clone(), source })?;
+    let file = match open_private(&path) {
+        Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => {
+            File::open(&path).or(Err(error))
+        }
+        opened => opened,
+    };
+    let file = file.map_err(|source| StateError::Io { path: path.clone(), source })?;
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(StateError::InUse { path: directory.to_owned() }),

@@ -507,10 +507,10 @@ class Availability(unittest.TestCase):
         self.assertEqual(kinds(error, Fault(0, 20, "cut", ["a", "b"])), [])
         self.assertEqual(kinds(error, Fault(0, 20, "cut", ["a"])), ["no answer"])
 
-    def test_only_a_full_disk_prevents_a_start(self) -> None:
+    def test_full_disk_must_not_prevent_a_restart(self) -> None:
         failed = Exit(5, "a", "No space left on device")
         self.assertEqual(kinds(failed), ["agent ends"])
-        self.assertEqual(kinds(failed, Fault(0, 9, "full disk", ["a"])), [])
+        self.assertEqual(kinds(failed, Fault(0, 9, "full disk", ["a"])), ["agent ends"])
 
     def test_panic_is_a_violation(self) -> None:
         self.assertEqual(kinds(Logged(1, "a", "ERROR", "thread 'main' panicked at")), ["panic"])

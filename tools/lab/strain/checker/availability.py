@@ -48,10 +48,7 @@ def check(facts: Facts) -> Iterator[Violation]:
             text = f"the {answer.client} client of {agent} gets an error: {answer.error}"
             yield Violation("no answer", *time, agent, agent, text, "services")
     for it in facts.history.of(Exit):
-        # The manual says that an agent does not start on a full disk.
-        is_full = facts.under(it.agent, "full disk").overlaps(it.at, it.at + SPREAD)
-        if not (is_full and "No space left" in it.text):
-            yield Violation("agent ends", it.at, it.at, it.agent, it.agent, it.text)
+        yield Violation("agent ends", it.at, it.at, it.agent, it.agent, it.text)
     for entry in facts.logged:
         if "panicked" in entry.message:
             agent, text = entry.agent, entry.message
