@@ -11,9 +11,10 @@ use crate::common::{Agent, assert_fails, directory, run, until};
 use crate::services::statuses;
 
 /// Each file, with a part of its contents.
-const FILES: [(&str, &str); 10] = [
+const FILES: [(&str, &str); 11] = [
     ("lock", ""),
     ("state", "primary"),
+    ("metadata.state", "primary"),
     ("kv.state", "shard/7"),
     ("keyring", ":"),
     ("services.json", "worker"),

@@ -13,12 +13,14 @@ use std::time::{Duration, Instant};
 use swim_node::stored::{Change, Overlay, Place};
 use swim_transport::internal::{blocking, boxed};
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::diagnostics::meter::Meter;
 use crate::error::state::StateError;
 use crate::error::{SaveError, Stopped};
 use crate::state::data_dir::DataDir;
+use crate::state::metadata_file::MetadataFile;
 use crate::state::model::State;
 use crate::state::record::{Record, Remembered};
 use crate::state::store::Store;
@@ -147,7 +149,7 @@ impl StateWriter {
             let _end = end;
             let _log = tracing::dispatcher::set_default(&log);
             if let Some(store) = open(&disk) {
-                WriterThread { store, disk, sync_at: None, failure: None }.run();
+                WriterThread::new(store, disk).run();
             }
         };
         let thread = thread::Builder::new().name("state".to_owned());
@@ -316,7 +318,9 @@ impl Waiting {
 /// State of the thread.
 struct WriterThread {
     store: Store,
+    metadata: MetadataFile,
     disk: Disk,
+    losses: watch::Receiver<()>,
     /// Time of the next sync, if anything is unsynced.
     sync_at: Option<Instant>,
     /// The last write, if it failed.
@@ -330,14 +334,22 @@ struct Failure {
 }
 
 impl WriterThread {
+    fn new(store: Store, disk: Disk) -> Self {
+        let losses = disk.data_dir.losses();
+        let mut metadata = MetadataFile::open(disk.data_dir.clone(), store.lock.path());
+        metadata.update(&store.state().overlay);
+        Self { store, metadata, disk, losses, sync_at: None, failure: None }
+    }
+
+    fn note_losses(&mut self) {
+        if self.losses.borrow_and_update().has_changed() {
+            self.store.mark_lost();
+            self.metadata.mark_lost();
+        }
+    }
+
     fn run(mut self) {
         let mut check_at = Instant::now() + CHECK_INTERVAL;
-        let mut losses = self.disk.data_dir.losses();
-        let mut note_losses = |store: &mut Store| {
-            if losses.borrow_and_update().has_changed() {
-                store.mark_lost();
-            }
-        };
         loop {
             let due = self.failure.as_ref().map_or(check_at, |failure| failure.retry_at);
             let mut waiting = self.disk.shared.next(self.sync_at.into_iter().chain([due]).min());
@@ -347,15 +359,16 @@ impl WriterThread {
             // After a failure, another node may have locked the directory.
             let is_retry = self.failure.is_some() && is_awaited;
             let mut restored = Ok(());
-            if waiting.save.is_some() || is_retry || due <= Instant::now() {
-                restored = self.disk.access(|| {
+            let needs_check = waiting.save.is_some() || is_retry || due <= Instant::now();
+            if needs_check {
+                restored = self.disk.clone().access(|| {
                     // A loss that is known already is not reported again.
-                    note_losses(&mut self.store);
+                    self.note_losses();
                     self.store.restore()
                 });
                 check_at = Instant::now() + CHECK_INTERVAL;
             }
-            note_losses(&mut self.store);
+            self.note_losses();
             match restored {
                 Ok(()) => self.write(records, is_awaited),
                 Err(_) => {
@@ -369,6 +382,9 @@ impl WriterThread {
                 let synced = self.disk.access(|| self.store.sync());
                 self.sync_at = None;
                 self.handle_result(synced);
+            }
+            if self.failure.is_none() && (urgent || needs_check) {
+                self.metadata.update(&self.store.state().overlay);
             }
             if let Some(save) = waiting.save {
                 let failure = self.failure.as_ref().map(|failure| failure.why.clone());
