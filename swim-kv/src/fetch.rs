@@ -212,6 +212,11 @@ impl Fetcher {
         self.wants.get(member).map(|want| want.stamp.head(member, want.size))
     }
 
+    /// Returns the members whose versions are on their way, with the size of each.
+    pub(crate) fn wanted_sizes(&self) -> impl Iterator<Item = (&str, usize)> {
+        self.wants.iter().map(|(member, want)| (&**member, want.size))
+    }
+
     pub(crate) fn is_wanted(&self, member: &str) -> bool {
         self.wants.contains_key(member)
     }

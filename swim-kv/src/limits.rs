@@ -30,11 +30,20 @@ impl Limits {
         Self { member: bytes.min(Self::MAX_MEMBER), ..self }
     }
 
-    /// Sets the limit for all members together. Above it, the copies of members that have died or
-    /// left are dropped, and then the largest ones.
+    /// Sets the limit for all members together. A write is refused if it adds data, and the live
+    /// members would have more than 90 % of the limit. The rest is for the reserved keys that begin
+    /// with `swim.`, such as those of services.
+    ///
+    /// Members can still exceed the limit, as when they write at the same moment. The copies of
+    /// members that have died or left are dropped then, and next the largest ones.
     #[must_use]
     pub fn in_all(self, bytes: usize) -> Self {
         Self { total: bytes, ..self }
+    }
+
+    /// Returns the size of all data up to which keys that are not reserved may grow.
+    pub(crate) fn total_without_reserve(self) -> usize {
+        self.total - self.total / 10
     }
 }
 
@@ -62,12 +71,15 @@ pub enum WriteError {
         /// The limit.
         limit: usize,
     },
-    /// All members together would have too much data, and this one has the most.
-    #[error("{size} bytes of keys and values are above the limit of {limit} for all members")]
+    /// All members together would have [too much data](Limits::in_all).
+    #[error(
+        "{size} bytes of keys and values are above the limit of {limit} for all members; only \
+         services may use the last tenth of the configured limit"
+    )]
     TotalLimit {
         /// Bytes after the write.
         size: usize,
-        /// The limit.
+        /// The limit that applies to this write.
         limit: usize,
     },
     /// The node is about to leave, so the write would reach no other member.

@@ -7,6 +7,7 @@ use swim_node::swim_core::internal::boot_epoch;
 
 use crate::broadcast::{Broadcast, Duty};
 use crate::deadlines::Deadlines;
+use crate::fetch::Fetcher;
 use crate::limits::WriteError;
 use crate::replica::Stamp;
 use crate::signature;
@@ -58,6 +59,7 @@ impl Owner {
         &mut self,
         cx: &mut Context<'_>,
         store: &mut Store,
+        fetcher: &Fetcher,
         batch: &Batch,
     ) -> Result<u64, WriteError> {
         let name = cx.name().0.clone();
@@ -70,7 +72,7 @@ impl Owner {
         }
         let stamp = Stamp { version: stamp.version + 1, ..stamp };
         let after = before.apply(&changes, stamp.version);
-        let dropped = store.find_room(cx, &name, after.size())?;
+        let dropped = store.find_room_for_write(cx, fetcher.wanted_sizes(), &before, &changes)?;
         store.make_room(dropped);
         // The batch does not name the keys that a prefix removes.
         for (key, _) in &changes {
@@ -112,12 +114,13 @@ impl Owner {
     pub(crate) fn check(
         cx: &Context<'_>,
         store: &mut Store,
+        fetcher: &Fetcher,
         batch: &Batch,
     ) -> Result<(), WriteError> {
         let name = cx.name().as_str();
         let before = store.get(name).map(|own| own.snapshot.clone()).unwrap_or_default();
         let changes = batch.effect_on(&before).inspect_err(|error| store.stats.count(*error))?;
-        store.find_room(cx, name, before.size_after(&changes)).map(drop)
+        store.find_room_for_write(cx, fetcher.wanted_sizes(), &before, &changes).map(drop)
     }
 
     fn publish_soon(&mut self, now: Instant) {

@@ -110,12 +110,20 @@ impl Snapshot {
     }
 
     /// Returns the size after changes of different keys. O(changes * log keys).
-    pub(crate) fn size_after(&self, changes: &[ChangeRef<'_>]) -> usize {
+    pub(crate) fn size_after<'a>(
+        &self,
+        changes: impl IntoIterator<Item = &'a ChangeRef<'a>>,
+    ) -> usize {
         let size =
             |key: &str, value: Option<&[u8]>| value.map_or(0, |value| size_of_entry(key, value));
         let change =
             |sum, &(key, value): &ChangeRef<'_>| sum + size(key, value) - size(key, self.get(key));
-        changes.iter().fold(self.size(), change)
+        changes.into_iter().fold(self.size(), change)
+    }
+
+    /// Returns true if changes of different keys add to the size of those that are not reserved.
+    pub(crate) fn is_grown_by_ordinary_keys(&self, changes: &[ChangeRef<'_>]) -> bool {
+        self.size_after(changes.iter().filter(|(key, _)| !key.starts_with(RESERVED))) > self.size()
     }
 
     /// Returns the map after changes that are sorted by key. It shares most memory with this one.

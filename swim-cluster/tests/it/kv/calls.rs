@@ -109,7 +109,7 @@ async fn large_members_displace_no_small_one() {
     let mut nodes = Vec::new();
     for number in 1..=5 {
         let limits = Limits::default().per_member(100_000).in_all(130_000);
-        let limits = if number == 2 { Limits::default() } else { limits };
+        let limits = if number == 1 { limits } else { Limits::default() };
         nodes.push(builder(&network, number).kv(limits).spawn().await.unwrap());
     }
     alive(&nodes[0], 5).await;
@@ -161,10 +161,58 @@ async fn largest_map_cannot_grow_beside_refused_ones() {
     sleep(5 * SECOND).await;
     let refused = nodes[0].kv().set("k", [1; 7_000]).await;
     assert!(matches!(refused, Err(KvError::Refused(WriteError::TotalLimit { .. }))), "{refused:?}");
-    nodes[1].kv().set("k", [1; 5_500]).await.unwrap();
+    nodes[1].kv().set("k", [1; 5_500]).await.unwrap_err();
+    nodes[1].kv().set("k", [1; 5_000]).await.unwrap();
     nodes[0].kv().set("k", [1; 5_900]).await.unwrap();
     nodes[0].kv().set("k", [1; 4_000]).await.unwrap();
-    until_value(&nodes, "n2", "k", Some(&[1; 5_500])).await;
+    until_value(&nodes, "n2", "k", Some(&[1; 5_000])).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_leave_room_for_services() {
+    let (network, mut nodes) = (Network::new(), Vec::new());
+    for (number, len) in [(1, 6_000), (2, 2_000), (3, 100)] {
+        let builder = builder(&network, number).kv(Limits::default().in_all(10_000));
+        nodes.push(builder.initial_keys([("k", vec![0; len])]).spawn().await.unwrap());
+    }
+    sleep(5 * SECOND).await;
+    let kv = nodes[2].kv();
+    let refused = WriteError::TotalLimit { size: 9_001, limit: 9_000 };
+    assert_eq!(kv.set("k", [1; 998]).await, Err(KvError::Refused(refused)));
+    kv.set("k", [1; 997]).await.unwrap();
+    kv.set("swim.service/db", [1; 900]).await.unwrap();
+    kv.set("k", [2; 997]).await.expect("the size stays");
+    kv.set("more", "").await.unwrap_err();
+    until_value(&nodes, "n3", "swim.service/db", Some(&[1; 900])).await;
+    until_value(&nodes, "n1", "k", Some(&[0; 6_000])).await;
+
+    nodes[1].leave().await.unwrap();
+    sleep(5 * SECOND).await;
+    kv.set("more", [1; 1_000]).await.expect("a member that has left takes no room");
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_on_their_way_take_room() {
+    let (network, mut nodes) = (Network::new(), Vec::new());
+    for number in 1..=2 {
+        let builder = builder(&network, number).kv(Limits::default().in_all(100_000));
+        nodes.push(builder.initial_keys([("k", "")]).spawn().await.unwrap());
+    }
+    sleep(5 * SECOND).await;
+    network.set_rate(nodes[0].local_addr(), Some(80_000));
+    nodes[0].kv().set("k", [1; 60_000]).await.unwrap();
+    sleep(SECOND).await;
+    let kv = nodes[1].kv();
+    assert_eq!(kv.of("n1").unwrap().get("k"), Some(&[][..]), "the value is on its way");
+    let refused = kv.set("k", [2; 50_000]).await;
+    assert!(matches!(refused, Err(KvError::Refused(WriteError::TotalLimit { .. }))), "{refused:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn initial_keys_may_fill_the_whole_limit() {
+    let builder = builder(&Network::new(), 1).kv(Limits::default().in_all(10_000));
+    let node = builder.initial_keys([("k", vec![0; 9_999])]).spawn().await.unwrap();
+    assert_eq!(node.kv().stats().await.unwrap().own_bytes, 10_000);
 }
 
 #[tokio::test(start_paused = true)]
