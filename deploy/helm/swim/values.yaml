@@ -66,11 +66,15 @@ alerts:
   enabled: false
   labels: {}
 
-# Volumes of the StatefulSet. Kubernetes refuses to change these values after the installation.
 storage:
+  # Volumes of a StatefulSet. Kubernetes refuses to change these two values after the installation.
   size: 10Gi
   # Default: the cluster's default class.
   className: ""
+  # A DaemonSet needs one of the next two. `hostPath` is a directory on each node, which the agent's
+  # user must own. With `ephemeral`, each rollout loses the added services, keys and metadata.
+  hostPath: ""
+  ephemeral: false
 
 # Set no CPU limit: a throttled agent misses probes and may be marked dead.
 resources:

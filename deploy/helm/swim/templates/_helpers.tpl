@@ -29,6 +29,21 @@
 {{ if or .Values.clientService.enabled (eq .Values.kind "DaemonSet") }}true{{ end }}
 {{- end }}
 
+{{/* The volume of a DaemonSet. It has no default, because each choice would harm some users. */}}
+{{- define "swim.nodeVolume" -}}
+{{- if and .Values.storage.hostPath .Values.storage.ephemeral }}
+{{- fail "set only one of storage.hostPath and storage.ephemeral" }}
+{{- else if .Values.storage.hostPath -}}
+hostPath: {path: {{ quote .Values.storage.hostPath }}, type: DirectoryOrCreate}
+{{- else if .Values.storage.ephemeral -}}
+emptyDir: {}
+{{- else }}
+{{- fail `a DaemonSet needs a volume for the services, keys and metadata that are added at run time. Choose one:
+  --set storage.hostPath=/var/lib/swim-pod  keeps them on each node. The agent's user must own that directory, and the namespace must allow hostPath volumes.
+  --set storage.ephemeral=true              loses them at each rollout, so applications must register again.` }}
+{{- end }}
+{{- end }}
+
 {{- define "swim.scrapeAnnotations" -}}
 prometheus.io/scrape: "true"
 prometheus.io/port: "7373"
