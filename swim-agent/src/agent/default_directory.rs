@@ -15,6 +15,14 @@ pub(super) const REMEDY: &str = "set another directory with data_dir, --data-dir
 /// Longest name of a file in bytes, on the common file systems.
 const MAX_NAME: usize = 255;
 
+/// The directory of an agent that is given none.
+enum DefaultDirectory {
+    /// `swim/CLUSTER/NAME` in the user's folder for state.
+    Named(PathBuf),
+    /// The one that systemd has made for the unit.
+    OfUnit(PathBuf),
+}
+
 /// Returns the default directory, or `None` if the agent has another one or stores nothing.
 ///
 /// An agent that cannot leave loopback is a trial. With a directory, it would return to the cluster
@@ -22,7 +30,7 @@ const MAX_NAME: usize = 255;
 ///
 /// # Errors
 /// The user has no folder for state.
-pub(super) fn find(settings: &Settings) -> Result<Option<PathBuf>, String> {
+fn find(settings: &Settings) -> Result<Option<DefaultDirectory>, String> {
     let may_use_network =
         settings.keyring_file.is_some() || settings.tls_cert.is_some() || settings.allow_plaintext;
     if settings.data_dir.is_some() || settings.ephemeral || !may_use_network {
@@ -30,22 +38,43 @@ pub(super) fn find(settings: &Settings) -> Result<Option<PathBuf>, String> {
     }
     // The start reports a host without a name.
     let Some(name) = settings.name.clone().or_else(host_name) else { return Ok(None) };
-    let Some(folder) = state_folder() else {
-        return Err(format!("this user has no home for the default data directory ({REMEDY})"));
-    };
-    Ok(Some(folder.join("swim").join(file_name(&settings.cluster)).join(file_name(&name))))
+    let named = state_folder().map(|folder| {
+        folder.join("swim").join(file_name(&settings.cluster)).join(file_name(&name))
+    });
+    // The user's folder comes first, because earlier releases have stored their data there.
+    match (named, unit_directory()) {
+        (Some(named), Some(_)) if is_usable(&named) => Ok(Some(DefaultDirectory::Named(named))),
+        (_, Some(of_unit)) => Ok(Some(DefaultDirectory::OfUnit(of_unit))),
+        (Some(named), None) => Ok(Some(DefaultDirectory::Named(named))),
+        (None, None) => {
+            Err(format!("this user has no home for the default data directory ({REMEDY})"))
+        }
+    }
+}
+
+/// Returns the agent's directory, if it has one.
+///
+/// # Errors
+/// The user has no folder for state.
+pub(super) fn choose(settings: &Settings) -> Result<Option<PathBuf>, String> {
+    Ok(match find(settings)? {
+        Some(DefaultDirectory::Named(path) | DefaultDirectory::OfUnit(path)) => Some(path),
+        None => settings.data_dir.clone(),
+    })
 }
 
 /// Returns why this user could not start an agent with the default directory. It changes nothing.
 pub(crate) fn warning(settings: &Settings) -> Option<String> {
-    let path = match find(settings) {
-        Ok(path) => path?,
+    let (DefaultDirectory::Named(path) | DefaultDirectory::OfUnit(path)) = match find(settings) {
+        Ok(found) => found?,
         Err(why) => return Some(why),
     };
-    let is_usable = check_path(&path).is_ok()
-        && path.ancestors().find(|it| it.exists()).is_some_and(is_writable);
     let why = format!("this user cannot write the default data directory {path:?} ({REMEDY})");
-    (!is_usable).then_some(why)
+    (!is_usable(&path)).then_some(why)
+}
+
+fn is_usable(path: &Path) -> bool {
+    check_path(path).is_ok() && path.ancestors().find(|it| it.exists()).is_some_and(is_writable)
 }
 
 #[cfg(unix)]
@@ -65,6 +94,11 @@ fn state_folder() -> Option<PathBuf> {
     variable("XDG_STATE_HOME")
         .or_else(|| if cfg!(windows) { variable("LOCALAPPDATA") } else { None })
         .or_else(|| swim_util::home::expand("~/.local/state").ok())
+}
+
+/// Returns the first path of `StateDirectory=`, as described in systemd.exec(5).
+fn unit_directory() -> Option<PathBuf> {
+    env::split_paths(&env::var_os("STATE_DIRECTORY")?).next().filter(|it| it.is_absolute())
 }
 
 /// Turns a name into one part of a path. The result must stay the same in all releases, or agents

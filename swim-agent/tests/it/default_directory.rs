@@ -67,6 +67,21 @@ fn only_an_absolute_state_folder_counts() {
 }
 
 #[test]
+fn directory_of_the_unit_replaces_an_unusable_home() {
+    let place = directory("default-unit");
+    let (of_unit, usual) = (place.join("first"), place.join(".local/state/swim/swim/a"));
+    let variable = format!("{}:{}", of_unit.display(), place.join("second").display());
+    let homes =
+        [(Path::new("/dev/null"), &of_unit), (Path::new("none"), &of_unit), (&place, &usual)];
+    for (home, expected) in homes {
+        let mut agent = command(home, &["agent", "--name=a", "--allow-plaintext"]);
+        agent.env("STATE_DIRECTORY", &variable);
+        assert_eq!(Path::new(&shown(&Agent::of("a", agent))), expected);
+        assert!(expected.join("state").exists());
+    }
+}
+
+#[test]
 fn unusable_home_names_both_remedies() {
     let config = file("default-unusable.toml", "allow_plaintext = true\n");
     let check = |home| command(home, &["check-config", &config]).output().unwrap();
