@@ -16,5 +16,6 @@ pub use crate::keys::{history::KeyHistory, local_keys::ReadKeys};
 pub use crate::kv::stored::{OpeningKeys, StoreError, StoredKeys};
 pub use crate::state::background_file::{BackgroundFile, Contents};
 pub use crate::state::data_dir::DataDir;
+pub use crate::state::rename::IdleDirectory;
 pub use crate::state::store::check_path;
 pub use crate::util::{file, lock, run};

@@ -4,8 +4,10 @@ use std::env;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use swim_cli::output::failure::Failure;
 use swim_cluster::internal::{check_path, host_name};
 
+use crate::agent::renamed_host;
 use crate::settings::Settings;
 
 /// The ways out if the default directory cannot be used.
@@ -52,15 +54,30 @@ fn find(settings: &Settings) -> Result<Option<DefaultDirectory>, String> {
     }
 }
 
-/// Returns the agent's directory, if it has one.
+/// The directory that an agent uses.
+pub(super) struct Choice {
+    pub(super) path: Option<PathBuf>,
+    /// Whether the path depends on the host name.
+    pub(super) is_named_after_host: bool,
+}
+
+/// Chooses the agent's directory. If the host was renamed, the former data is moved there.
 ///
 /// # Errors
-/// The user has no folder for state.
-pub(super) fn choose(settings: &Settings) -> Result<Option<PathBuf>, String> {
-    Ok(match find(settings)? {
+/// The user has no folder for state, or the former data cannot be moved.
+pub(super) async fn choose(settings: &Settings) -> Result<Choice, Failure> {
+    let path = match find(settings).map_err(Failure::Usage)? {
+        Some(DefaultDirectory::Named(path)) if settings.name.is_none() => {
+            let keyring = settings.keyring_file.as_ref().and_then(|it| it.0.file());
+            let name = host_name().unwrap_or_default();
+            let taken = renamed_host::take_over(&path, name, keyring.map(Path::to_owned)).await;
+            taken.map_err(|why| Failure::Failed(format!("{why} ({REMEDY})")))?;
+            return Ok(Choice { path: Some(path), is_named_after_host: true });
+        }
         Some(DefaultDirectory::Named(path) | DefaultDirectory::OfUnit(path)) => Some(path),
         None => settings.data_dir.clone(),
-    })
+    };
+    Ok(Choice { path, is_named_after_host: false })
 }
 
 /// Returns why this user could not start an agent with the default directory. It changes nothing.

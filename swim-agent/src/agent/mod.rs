@@ -9,6 +9,7 @@ mod key_history;
 pub(crate) mod logging;
 mod orphans;
 mod reload;
+mod renamed_host;
 mod running;
 mod shares;
 mod start;

@@ -2,10 +2,12 @@
 #![cfg(unix)]
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::common::{Agent, assert_fails, directory, file, run, stderr, succeeded, swim};
+use swim_cluster::internal::host_name;
+
+use crate::common::{Agent, assert_fails, directory, file, run, stderr, succeeded, swim, until};
 
 /// Returns the command of a user who has this home directory, and has set nothing.
 fn command(home: &Path, args: &[&str]) -> Command {
@@ -39,6 +41,41 @@ fn agent_with_a_key_keeps_its_changes() {
     assert_eq!(Path::new(&shown(&other)), home.join(".local/state/swim/%2E.%2Fother/a"));
     drop(first);
     assert_eq!(start(&home, &[&key]).members()["a"]["metadata"]["role"], "db");
+}
+
+#[test]
+fn data_follows_a_new_host_name() {
+    let (home, host) = (directory("default-renamed"), host_name().unwrap());
+    let start_unnamed = |name: &str, args: &[&str]| {
+        Agent::of(name, command(&home, &[&["agent", "--allow-plaintext"], args].concat()))
+    };
+    let first = start_unnamed(&host, &[]);
+    let own = PathBuf::from(shown(&first));
+    until("it is marked", || own.join("machine-id").exists());
+    let mark = fs::read_to_string(own.join("machine-id")).unwrap();
+    drop(first);
+    fs::remove_dir_all(&own).unwrap();
+
+    // This makes the directory of an agent on this machine when it was called `a`.
+    let former = start(&home, &["--allow-plaintext"]);
+    let former_path = PathBuf::from(shown(&former));
+    former.ok(&["kv", "set", "shard", "7"]);
+    former.store_metadata(&["role=db"]);
+    drop(former);
+    fs::write(former_path.join("machine-id"), &mark).unwrap();
+
+    let renamed = start_unnamed(&host, &[]);
+    renamed.until_log(&format!("{former_path:?}"));
+    if mark == "unknown\n" {
+        return assert!(former_path.exists(), "it may be the directory of another machine");
+    }
+    assert_eq!(renamed.members()[&host]["metadata"]["role"], "db");
+    assert_eq!(renamed.ok(&["kv", "get", &host, "shard"]).trim(), "7");
+    assert!(Path::new(&shown(&renamed)) == own && !former_path.exists());
+    drop(renamed);
+
+    let _named = start_unnamed(&host, &["--name", &host]);
+    until("a given name clears the mark", || fs::read(own.join("machine-id")).unwrap().is_empty());
 }
 
 #[test]
