@@ -70,15 +70,13 @@ fn interrupt_stops_the_run_with_its_summary() {
 #[test]
 #[cfg(feature = "catalog")]
 fn recipe_keeps_a_broken_version_in_maintenance() {
-    use crate::common::{manual, program, skip};
+    use crate::common::manual;
 
     let Some(page) = manual("events.md") else { return };
-    if program("jq").arg("--version").output().is_err() {
-        return skip::skipped("jq is not installed");
-    }
     let script = page.split_once("# /usr/local/bin/deploy-web\n").unwrap().1;
     let script = script.split_once("```").unwrap().0.replace("/usr/local/bin/update-web", "update");
     // The update reports the result of the check itself, so the script needs no pauses.
+    let script = script.replace("--wait 30s", "");
     let functions = r#"sleep() { :; }
         update() { if [ "$1" = good ]; then swim service pass web; else swim service fail web; fi; }
     "#;

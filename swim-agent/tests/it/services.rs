@@ -350,6 +350,11 @@ fn ready_can_wait_for_own_checks() {
     assert_fails(&a.run(&["ready", "--checks"]), 1, "is starting (and 1 more");
     a.ok(&["service", "maintenance", "db", "on"]);
     a.ok(&["service", "pass", "web"]);
+    a.ok(&["service", "fail", "db"]);
+    until("only the maintenance is left", || statuses(&a).iter().any(|it| it.contains("passing")));
+    let hidden = "\"db\" is in maintenance, and its check is critical";
+    assert_fails(&a.run(&["ready", "--checks"]), 1, hidden);
+    a.ok(&["service", "pass", "db"]);
     a.ok(&["ready", "--checks", "--wait=1m"]);
 }
 

@@ -22,7 +22,7 @@ pub struct Args {
     /// Wait this long for the agent to start and to join, at most 1h [default: do not wait].
     #[arg(long, value_name = "TIME", value_parser = duration::parse_timeout)]
     wait: Option<Duration>,
-    /// Also require that the checks of the agent's services pass or warn, except in maintenance.
+    /// Also require that the checks of the agent's services pass or warn, also in maintenance.
     #[cfg(feature = "catalog")]
     #[arg(long)]
     checks: bool,
@@ -60,11 +60,22 @@ fn require_healthy_checks(client: &Client) -> Result<(), Failure> {
         client.get("/v1/services", &[("healthy", "false".to_owned())])?.parse()?;
     // Only the agent's own instances show their checks.
     let own = body.instances.iter().chain(&body.other_instances).filter(|it| !it.checks.is_empty());
-    let mut awaited = own.filter(|it| it.instance.status != swim_catalog::Status::Maintenance);
-    let Some(first) = awaited.next().map(|it| &it.instance) else { return Ok(()) };
-    let more = match awaited.count() {
+    let mut problems = own.filter_map(|it| {
+        let (id, status) = (&it.instance.id, it.instance.status);
+        if status != swim_catalog::Status::Maintenance {
+            return Some(format!("the service {id:?} is {status}"));
+        }
+        // A maintenance hides the results of the checks in the status of the instance.
+        let status = it.checks.iter().find(|check| !check.status.is_healthy())?.status;
+        Some(format!(
+            "the service {id:?} is in maintenance, and its check is {status}: repair it, or run \
+             `swim ready` without --checks"
+        ))
+    });
+    let Some(first) = problems.next() else { return Ok(()) };
+    let more = match problems.count() {
         0 => String::new(),
         count => format!(" (and {count} more: see `swim services`)"),
     };
-    Err(Failure::Failed(format!("the service {:?} is {}{more}", first.id, first.status)))
+    Err(Failure::Failed(format!("{first}{more}")))
 }
