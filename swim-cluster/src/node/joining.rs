@@ -12,7 +12,7 @@ impl Node {
     /// Waits until the node has received the member list and another member has reached it. Without
     /// [seeds](crate::NodeBuilder::join), it returns at once. The exception is a restart with a
     /// [data directory](crate::NodeBuilder::data_dir): it then waits up to ten seconds for the members
-    /// from before.
+    /// from before, and for as long as one of them cannot read its packets.
     ///
     /// A node that is a seed itself starts the cluster if no other seed answers for ten seconds.
     /// Any other node waits until a seed answers. A name conflict or an unreachable address keeps

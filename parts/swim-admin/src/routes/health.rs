@@ -180,6 +180,14 @@ fn unfinished_join(info: &Info, is_trusted: bool) -> String {
         };
         return reason.to_owned();
     }
+    if info.joined && info.unreadable_by.count > 0 {
+        let names = if is_trusted { info.unreadable_by.to_string() } else { SEE_INFO.to_owned() };
+        return format!(
+            "former members cannot read the packets of this agent ({names}): restart it with \
+             their encryption key; if other agents have taken their addresses, run \
+             `swim force-leave NAME...`"
+        );
+    }
     let is_alone = info.counts.alive + info.counts.suspect <= 1;
     if info.joined && is_alone && info.members_missing.count > 0 {
         return "no member from before the restart has answered yet".to_owned();

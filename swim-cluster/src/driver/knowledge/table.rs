@@ -61,9 +61,9 @@
 //! **A seed gives up** after two minutes, or after a longer `tolerate_pause`, if other members were
 //! live at its stop. It gives up after 10 s if they were all dead or missing. It cannot know
 //! whether it is cut off or all other hosts have failed, so it marks all answers as stale. That
-//! ends when the other members have expired after `failed_retention`. A sole seed with a wrong key
-//! gives up too, because no other seed rejects it. If all others had left or expired, the seed is a
-//! cluster of its own, and its answers are not stale.
+//! ends when the other members have expired after `failed_retention`. If all others had left or
+//! expired, the seed is a cluster of its own, and its answers are not stale. Row 4 applies instead
+//! while a former member cannot read the seed's packets.
 //!
 //! **The fetch** of row 1 can end early. After 10 s, a restarted agent that has fetched from one
 //! peer serves the healthy instances that it knows. One that reaches members and can fetch from

@@ -5,3 +5,4 @@ mod keys;
 mod plaintext;
 mod replay;
 mod traffic;
+mod wrong_key;

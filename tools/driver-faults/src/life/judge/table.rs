@@ -50,8 +50,8 @@ pub(super) enum Situation {
     NotJoined,
     /// It is a seed, and has found nobody.
     LoneSeed,
-    /// One of those two: a seed with another key was in reach only at times, or a member has no
-    /// room for it.
+    /// One of those two: a seed with another key was in reach only at times, a former member has
+    /// run with another key, or a member has no room for it.
     MaybeRejected,
     /// It has listed another member since its start.
     Joined,
@@ -71,11 +71,22 @@ impl Agent<'_> {
         let rejects = |seed| self.plan.linked_since(own, seed, self.now) == Some(start);
         if !own.is_seed() || with_other_key().any(rejects) {
             Situation::NotJoined
-        } else if with_other_key().next().is_some() || self.was_ever_rejected() {
+        } else if with_other_key().next().is_some()
+            || self.has_former_member_with_other_key()
+            || self.was_ever_rejected()
+        {
             Situation::MaybeRejected
         } else {
             Situation::LoneSeed
         }
+    }
+
+    fn has_former_member_with_other_key(self) -> bool {
+        self.others().map(|it| it.life).any(|other| {
+            (other.has_wrong_key || self.life.has_wrong_key)
+                && other.time.end > self.life.time.start
+                && self.lineage().any(|it| it.has_met(other.member))
+        })
     }
 
     /// Returns true if row 2 applies. A peer does not know the cluster while it lists a member that
