@@ -13,7 +13,10 @@ pub use crate::driver::{
 #[cfg(feature = "seal")]
 pub use crate::keys::{history::KeyHistory, local_keys::ReadKeys};
 #[cfg(feature = "kv")]
+pub use crate::kv::lasting_keys::LastingKeys;
+#[cfg(feature = "kv")]
 pub use crate::kv::stored::{OpeningKeys, StoreError, StoredKeys};
+pub use crate::node::queries::send_event_after_join;
 pub use crate::state::background_file::{BackgroundFile, Contents};
 pub use crate::state::data_dir::DataDir;
 pub use crate::state::rename::IdleDirectory;

@@ -13,7 +13,7 @@ mod metadata;
 
 pub(crate) mod leader;
 
-mod queries;
+pub(crate) mod queries;
 
 mod requests;
 

@@ -1,10 +1,13 @@
 //! `POST /v1/event`: sends a user event.
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::extract::State;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::BroadcastError;
+use swim_cluster::internal::send_event_after_join;
 use swim_cluster::swim_core::{EventError, UserEvent};
 
 use crate::Shared;
@@ -12,6 +15,9 @@ use crate::body::LargeBody;
 use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::payload::PayloadBody;
+
+/// Longest wait for the join. It outlasts the 10 s after which a seed starts the cluster.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Body of `POST /v1/event`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -45,6 +51,7 @@ pub(crate) fn describe() -> Operation {
         .large_body::<EventRequest>()
         .json::<SentBody>("The event is queued for gossip.");
     with_broadcast_errors(operation)
+        .error(503, "The agent has not joined its cluster within 12 seconds. Nothing was sent.")
 }
 
 /// Adds the errors that events and queries share.
@@ -57,7 +64,8 @@ pub(super) fn with_broadcast_errors(operation: Operation) -> Operation {
         .error(503, "Too many events and queries are waiting. Nothing was sent.")
 }
 
-/// Responds when the event has been queued for gossip.
+/// Responds when the event has been queued for gossip. An event that waited in the node for the
+/// join could still be lost, so the request waits instead.
 pub(crate) async fn send(
     State(admin): Shared,
     LargeBody(EventRequest { name, payload, payload_base64 }): LargeBody<EventRequest>,
@@ -65,7 +73,12 @@ pub(crate) async fn send(
     let body = PayloadBody { payload, payload_base64 };
     let payload = body.bytes().map_err(ApiError::bad_request)?;
     let bytes = payload.len();
-    admin.node.send_event(name.as_str(), payload).await?;
+    if !send_event_after_join(&admin.node, name.clone(), payload, JOIN_TIMEOUT).await? {
+        return Err(ApiError::busy(
+            "not sent, because this agent has not joined its cluster: `swim ready` has the cause, \
+             and `swim join ADDRESS` joins through any running member",
+        ));
+    }
     Ok(Json(SentBody { sent: true, name, bytes }))
 }
 
