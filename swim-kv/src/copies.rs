@@ -124,6 +124,16 @@ impl Copies {
         })
     }
 
+    /// Returns these copies, but with the data that `older` has of one member. A reader can so
+    /// put off the changes of that member. Nothing changes if `older` has no data of it.
+    #[must_use]
+    pub fn with_older(mut self, member: &str, older: &Self) -> Self {
+        if let Some((name, snapshot)) = older.with_name(member) {
+            self.insert(Arc::clone(name), snapshot.clone());
+        }
+        self
+    }
+
     /// Returns the sorted members whose names follow this one.
     pub(crate) fn members_after(&self, name: &str) -> impl Iterator<Item = &str> + use<'_> {
         let start = self.snapshots.partition_point(|(member, _)| **member <= *name);

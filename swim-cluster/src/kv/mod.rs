@@ -27,6 +27,7 @@
 //! The crate [`swim_kv`] has the guarantees.
 
 mod key_watch;
+pub(crate) mod lasting_keys;
 mod live_members;
 mod member_change;
 mod member_follower;

@@ -13,7 +13,7 @@ use futures_util::{StreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use swim_cluster::internal::{Knowledge, StoreError};
+use swim_cluster::internal::{Knowledge, LastingKeys, StoreError};
 use swim_cluster::kv::{Copies, KvError, MAX_KEY, MAX_VALUE, Update, WriteError};
 use swim_util::json::JsonText;
 use tokio::time::timeout;
@@ -323,8 +323,16 @@ pub(crate) async fn watch(
     if selection.limit.is_some() {
         return Err(ApiError::bad_request("limit: a stream has no limit"));
     }
-    let reader = (admin.node.kv().watch(&selection.prefix), admin.open_stream()?);
-    let updates = stream::unfold(reader, async |mut reader| Some((reader.0.next().await?, reader)));
+    let mut keys = LastingKeys::new(&admin.node);
+    let first = stream::iter([keys.current()]);
+    let reader = (keys, admin.open_stream()?);
+    let later = stream::unfold(reader, async |mut it| Some((it.0.changed().await?, it)));
+    let (prefix, mut sent) = (selection.prefix.clone(), Copies::default());
+    let updates = first.chain(later).flat_map(move |keys| {
+        let updates = keys.updates_since(&sent, &prefix);
+        sent = keys;
+        stream::iter(updates)
+    });
     let updates = updates.filter(move |update| std::future::ready(selection.has(&update.member)));
     let events = updates.flat_map(|Update { member, version, changes, .. }| {
         stream::iter(changes).map(move |change| {

@@ -8,5 +8,6 @@ mod joins;
 mod large;
 mod members;
 mod model;
+mod restarts;
 mod synced;
 mod zones;
