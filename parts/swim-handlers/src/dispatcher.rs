@@ -1,8 +1,10 @@
-//! Keeps the list of handlers, and waits for the inputs that concern them.
+//! Waits for the inputs that concern the handlers.
 //!
 //! [`routing`] passes each input to the queues of the handlers, and [`commands`] empties those.
+//! [`reload`] replaces the handlers.
 
 mod commands;
+mod reload;
 mod routing;
 
 use std::collections::BTreeMap;
@@ -13,27 +15,25 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use swim_cluster::internal::file::Readers;
-use swim_cluster::internal::{BackgroundFile, DataDir};
+use swim_cluster::internal::{BackgroundFile, DataDir, LastingKeys};
 use swim_cluster::kv::Copies;
-use swim_cluster::{EventItem, QueryItem, QueryStream};
+use swim_cluster::{EventItem, EventStream, QueryItem, QueryStream};
 use swim_util::handler_status::HandlerStatus;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval, sleep_until};
-use tracing::{info, warn};
+use tracing::warn;
 
 use crate::List;
 use crate::command::Surroundings;
-use crate::filter::{Handler, Input};
+use crate::filter::Input;
 use crate::missed::MissedEvents;
-use crate::queue::Queue;
 use crate::reaps::Reaps;
 use crate::removals::{self, KnownItems};
 use crate::restart::{self, KnownMembers, informed};
-use crate::retries::Retries;
 use crate::runner::Runner;
-use crate::script;
-use crate::stderr::{MAX_BACKGROUND, Quota};
+use crate::stderr::MAX_BACKGROUND;
+use crate::stored_events::{self, Backlog, StoredEvents};
 use crate::subscription::Subscription;
 use crate::trigger::{ServiceChange, Trigger};
 use commands::Ended;
@@ -52,6 +52,7 @@ struct Removed {
 
 /// The inputs of the dispatcher.
 pub(super) struct Sources {
+    pub(super) events: EventStream,
     pub(super) queries: QueryStream,
     pub(super) lists: watch::Receiver<List>,
 }
@@ -67,6 +68,10 @@ pub(super) struct Dispatcher {
     known: KnownMembers,
     reaps: Reaps,
     items: KnownItems,
+    /// `None` without a data directory.
+    stored_events: Option<StoredEvents>,
+    /// `None` while no handler wants keys.
+    lasting_keys: Option<LastingKeys>,
     /// The keys as they were last sent to the runners.
     keys: Copies,
     subscriptions: mpsc::UnboundedSender<Subscription>,
@@ -103,8 +108,10 @@ impl Dispatcher {
         };
         let known = KnownMembers::new(file(restart::FILE, Readers::OwnerInPlace));
         let items = KnownItems::new(file(removals::FILE, Readers::Owner));
+        let stored_events = file(stored_events::FILE, Readers::Owner).map(StoredEvents::new);
         let surroundings = Arc::new(surroundings);
         Self {
+            lasting_keys: None,
             reaps: Reaps::new(surroundings.failed_retention),
             surroundings,
             missed: MissedEvents::new(Arc::clone(&status)),
@@ -113,6 +120,7 @@ impl Dispatcher {
             removed: Vec::new(),
             known,
             items,
+            stored_events,
             keys,
             subscriptions,
             commands,
@@ -123,18 +131,17 @@ impl Dispatcher {
     }
 
     /// Runs commands until the node has stopped. Cancel safe.
-    pub(super) async fn run(&mut self, sources: Sources) {
-        let Sources { mut queries, mut lists } = sources;
+    pub(super) async fn run(&mut self, sources: &mut Sources) {
+        let Sources { events, queries, lists } = sources;
         let node = self.surroundings.node.clone();
         let mut former_members = pin!(self.known.read(node.clone()));
         let mut former_items = pin!(self.items.read());
         let mut members_known = pin!(informed(node.clone(), |it| !it.members.awaits_members()));
         let mut fetched = pin!(informed(node.clone(), |it| it.progress.is_settled));
         let (mut is_compared, mut is_fetched) = (false, false);
-        let mut keys = node.kv().watch("");
         let mut saves = interval(SAVE_INTERVAL);
         let List { handlers, position } = lists.borrow_and_update().clone();
-        let mut events = node.events_from(position);
+        *events = node.events_from(position);
         self.replace(handlers);
         self.announce_self();
         loop {
@@ -148,11 +155,14 @@ impl Dispatcher {
                     let List { handlers, position } = lists.borrow_and_update().clone();
                     self.replace(handlers);
                     if had_none && !self.runners.is_empty() {
-                        events = node.events_from(position);
+                        *events = node.events_from(position);
                         self.catch_up_with_members();
                     }
                 }
                 Some(ended) = self.commands.join_next() => self.finish(ended.ok()),
+                Some(backlogs) = async { self.stored_events.as_mut()?.take().await } => {
+                    self.restore_events(backlogs);
+                }
                 // Without handlers, no event wakes this thread.
                 item = events.next(), if !self.runners.is_empty() => match item {
                     Some(EventItem::Event(event)) => self.handle_member_event(event),
@@ -176,7 +186,9 @@ impl Dispatcher {
                     is_fetched = true;
                     saves.reset_immediately();
                 }
-                Some(_) = keys.next(), if self.wants("kv") => self.pass_keys(None),
+                Some(_) = async { self.lasting_keys.as_mut()?.changed().await } => {
+                    self.pass_keys(None);
+                }
                 (id, change) = poll_fn(|cx| poll_services(&mut self.runners, cx)) => {
                     let trigger = Trigger::Service(Box::new(change));
                     if let Some(removal) = self.items.removal_before(&trigger) {
@@ -202,7 +214,35 @@ impl Dispatcher {
                     self.settle();
                     self.known.save();
                     self.items.save();
+                    self.stored_events.iter().for_each(StoredEvents::repair);
+                    // A full queue can add retries without the end of a command.
+                    self.publish_retries();
                 }
+            }
+        }
+    }
+
+    fn restore_events(&mut self, backlogs: Vec<Backlog>) {
+        let queues = self.runners.iter_mut().map(|it| (&*it.handler, &mut it.queue.others));
+        stored_events::restore(backlogs, queues.collect(), &self.missed);
+    }
+
+    /// Takes the waiting user events, if there is a data directory. Returns a future that
+    /// [stores](StoredEvents::store) them.
+    pub(super) fn store_events<F: Future>(
+        &mut self,
+        events: EventStream,
+        end: F,
+    ) -> impl Future<Output = ()> + use<F> {
+        let storing = self.stored_events.take().map(|file| {
+            let runners = self.runners.iter_mut();
+            let waiting =
+                runners.map(|it| (Arc::clone(&it.handler), it.queue.others.take_events()));
+            file.store(waiting.collect(), events, self.missed.for_handler(), end)
+        });
+        async {
+            if let Some(storing) = storing {
+                storing.await;
             }
         }
     }
@@ -211,70 +251,12 @@ impl Dispatcher {
         self.runners.iter().any(|runner| runner.handler.wants(kind))
     }
 
-    fn subscribe(&self, handler: &Handler) -> mpsc::Receiver<ServiceChange> {
-        let (sender, changes) = mpsc::channel(1);
-        // Without a catalog, no change arrives.
-        let _ = self.subscriptions.send(Subscription { handler: handler.clone(), changes: sender });
-        changes
-    }
-
     fn count_missed(&self, missed: u64) {
         // Without handlers, no query was missed.
         if !self.runners.is_empty()
             && let Some(missed) = self.missed.add(missed)
         {
             warn!("all event handlers missed {missed} events so far: too many at once");
-        }
-    }
-
-    /// Replaces the list of handlers. A handler keeps its queue if at most its timeout changes.
-    fn replace(&mut self, handlers: Vec<Handler>) {
-        let mut previous = std::mem::take(&mut self.runners);
-        let (mut added, last_old) = (0, self.last_number);
-        for handler in handlers {
-            let is_same = |runner: &Runner| {
-                let mut old = Handler::clone(&runner.handler);
-                old.timeout = handler.timeout;
-                old == handler
-            };
-            let runner = match previous.iter().position(is_same) {
-                Some(index) => Runner { handler: Arc::new(handler), ..previous.remove(index) },
-                None => {
-                    added += 1;
-                    self.last_number += 1;
-                    let (id, missed) = (self.last_number, self.missed.for_handler());
-                    let (queue, quota) = (Queue::default(), Quota::new(&self.background));
-                    let services = handler.wants("service").then(|| self.subscribe(&handler));
-                    let (handler, retries) = (Arc::new(handler), Retries::default());
-                    Runner { id, handler, queue, retries, missed, quota, services }
-                }
-            };
-            self.runners.push(runner);
-        }
-        // A new handler gets all items that exist. It may be the repair of one that has failed, so
-        // it first gets the removals that are still open.
-        for removal in previous.iter().flat_map(|it| it.retries.removals()) {
-            self.last_number += 1;
-            let new = self.runners.iter_mut().filter(|it| it.id > last_old);
-            for runner in new.filter(|it| it.handler.matches(removal)) {
-                runner.repeat(self.last_number, removal);
-            }
-        }
-        self.pass_keys(Some(last_old));
-        self.publish_retries();
-        if added + previous.len() > 0 {
-            info!("event handlers: {added} added, {} removed", previous.len());
-        }
-        for Runner { id, handler, mut queue, missed, .. } in previous {
-            missed.add(queue.drop_all());
-            if !handler.is_parallel && queue.turn().is_some() {
-                self.removed.push(Removed { id, last_old, input: handler.input });
-            }
-            let name = script::name(&handler.command);
-            match missed.count() {
-                0 => info!("event handler {name}: removed"),
-                missed => warn!("event handler {name}: removed, it missed {missed} events"),
-            }
         }
     }
 

@@ -108,13 +108,17 @@ impl Handler {
         self.filters.iter().any(|filter| filter.kind == kind)
     }
 
-    /// Returns its script and its filters, as in `./reload (service:web)`. It has no secret.
-    pub(crate) fn label(&self) -> String {
-        let text = |EventFilter { kind, name }: &EventFilter| match name {
+    /// Returns its filters for events, as they are written.
+    pub(crate) fn filter_texts(&self) -> impl Iterator<Item = String> {
+        self.filters.iter().map(|EventFilter { kind, name }| match name {
             Some(name) => format!("{kind}:{name}"),
             None => kind.clone(),
-        };
-        let mut filters = Vec::from_iter(self.filters.iter().take(LABELLED_FILTERS).map(text));
+        })
+    }
+
+    /// Returns its script and its filters, as in `./reload (service:web)`. It has no secret.
+    pub(crate) fn label(&self) -> String {
+        let mut filters = Vec::from_iter(self.filter_texts().take(LABELLED_FILTERS));
         if self.filters.len() > LABELLED_FILTERS {
             filters.push("…".to_owned());
         }

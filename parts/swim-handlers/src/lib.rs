@@ -4,7 +4,7 @@
 //! A command that takes too long is killed with its children.
 //!
 //! A reload can add and remove handlers. Unchanged handlers keep their queues. The running commands
-//! of a removed handler continue, and its queue is dropped.
+//! of a removed handler continue, and its queue goes to the handler that replaces it.
 //!
 //! This crate is a part of the program `swim`. It offers nothing to other programs, so its items
 //! are hidden, and any release may change them.
@@ -30,8 +30,11 @@ pub mod script;
 pub mod services;
 mod shell;
 pub mod stderr;
+mod stored_events;
 mod subscription;
+mod succession;
 mod trigger;
+mod user_queue;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -93,8 +96,10 @@ pub struct Handlers {
     /// The thread starts to end its commands when this is dropped.
     stop: Option<oneshot::Sender<()>>,
     /// The thread kills its commands when this is dropped.
-    kill: oneshot::Sender<()>,
+    kill: watch::Sender<()>,
     /// Closes when no command runs any more.
+    commands_ended: watch::Receiver<()>,
+    /// Closes when the waiting events are stored too.
     ended: watch::Receiver<()>,
 }
 
@@ -112,44 +117,55 @@ impl Handlers {
         // Subscribed before the thread runs, so that no event is lost.
         let node = &surroundings.node;
         let (lists, list) = watch::channel(List::new(handlers, node));
-        let sources = Sources { queries: node.queries(), lists: list };
+        let mut sources = Sources { events: node.events(), queries: node.queries(), lists: list };
         let mut dispatcher = Dispatcher::new(surroundings, Arc::clone(&status), services);
-        let ((stop, stopped), (kill, killed)) = (oneshot::channel(), oneshot::channel());
+        let ((stop, stopped), (kill, mut killed)) = (oneshot::channel(), watch::channel(()));
+        let (has_commands, commands_ended) = watch::channel(());
         let (alive, ended) = watch::channel(());
         let run = async move {
             tokio::select! {
-                () = dispatcher.run(sources) => {}
+                // The first poll creates the runners, which a stop needs to store events.
+                biased;
+                () = dispatcher.run(&mut sources) => {}
                 _ = stopped => {}
             }
-            dispatcher.stop().await;
+            // Queries are declined from here on.
+            drop(sources.queries);
+            let mut end = killed.clone();
+            let storing = dispatcher.store_events(sources.events, end.changed());
+            let commands = async {
+                tokio::select! {
+                    () = dispatcher.stop() => {}
+                    _ = killed.changed() => {}
+                }
+                drop(has_commands);
+            };
+            tokio::join!(storing, commands);
         };
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         thread::Builder::new().name("handlers".to_owned()).spawn(move || {
-            runtime.block_on(async {
-                tokio::select! {
-                    () = run => {}
-                    _ = killed => {}
-                }
-            });
+            runtime.block_on(run);
             // This kills the running commands.
             runtime.shutdown_background();
             drop(alive);
         })?;
-        Ok(Self { lists, status, stop: Some(stop), kill, ended })
+        Ok(Self { lists, status, stop: Some(stop), kill, commands_ended, ended })
     }
 
-    /// Takes no more events, and gives the commands time to end. Returns a future for their end.
-    pub fn stop(&mut self) -> impl Future<Output = ()> + use<> {
+    /// Starts no more commands for new events, and gives the others time to end. Returns a future
+    /// for their end, and one for the storing of the waiting events, which lasts until the node stops.
+    pub fn stop(&mut self) -> [impl Future<Output = ()> + use<>; 2] {
         self.stop = None;
-        let mut ended = self.ended.clone();
         // The thread may block on a disk that hangs, so there is a time limit.
         let deadline = time::Instant::now() + STOP_TIMEOUT;
-        async move { drop(time::timeout_at(deadline, ended.changed()).await) }
+        [self.commands_ended.clone(), self.ended.clone()].map(|mut ended| async move {
+            let _ = time::timeout_at(deadline, ended.changed()).await;
+        })
     }
 
     /// Kills all running commands.
     pub async fn kill(mut self) {
-        drop(self.kill);
+        drop((self.stop, self.kill));
         let _ = time::timeout(KILL_TIMEOUT, self.ended.changed()).await;
     }
 }

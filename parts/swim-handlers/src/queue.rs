@@ -4,17 +4,16 @@
 //! queue keeps the final state of every member. Changes of keys and services count as member
 //! events.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use crate::trigger::Trigger;
+use crate::user_queue::UserQueue;
 
 /// Maximum number of commands that run side by side, for each of the two kinds.
 const MAX_COMMANDS: usize = 8;
 /// Descriptors of a running command: three pipes, and one for its process.
 const COMMAND_DESCRIPTORS: usize = 4;
-/// Maximum number of user events and queries that wait.
-const MAX_WAITING: usize = 256;
 /// Number of waiting member events from which a new one replaces the last one of the same member
 /// and kind.
 const LONG_QUEUE: usize = 4_096;
@@ -31,7 +30,7 @@ pub(super) struct Queue {
     member_events: BTreeMap<u64, Arc<Trigger>>,
     /// The number of the last waiting event of each member and kind.
     last: HashMap<(String, String), u64>,
-    others: VecDeque<Arc<Trigger>>,
+    pub(super) others: UserQueue,
     waiting_services: usize,
     running_member_events: usize,
     running_others: usize,
@@ -55,33 +54,26 @@ pub(super) fn max_commands(descriptors: usize, handlers: usize) -> usize {
 }
 
 impl Queue {
-    /// Adds an event, whose `number` is above all earlier ones. Returns false if this or an earlier
-    /// event was dropped.
-    pub(super) fn push(&mut self, number: u64, trigger: &Arc<Trigger>) -> bool {
+    /// Adds an event, whose `number` is above all earlier ones. Returns this or an earlier event
+    /// if that had to be dropped.
+    pub(super) fn push(&mut self, number: u64, trigger: &Arc<Trigger>) -> Option<Arc<Trigger>> {
         let Some(key) = key(trigger) else {
-            if self.others.len() >= MAX_WAITING {
-                self.others.retain(|it| !it.is_expired());
-            }
-            let has_room = self.others.len() < MAX_WAITING;
-            if has_room {
-                self.others.push_back(Arc::clone(trigger));
-            }
-            return has_room;
+            return (!self.others.push(trigger)).then(|| Arc::clone(trigger));
         };
         // Only the last state of a key or an instance matters. It keeps its place, or a busy one
         // would never run.
         let earlier = self.last.get(&key).filter(|_| !matches!(**trigger, Trigger::Member(_)));
         if let Some(earlier) = earlier {
             self.member_events.insert(*earlier, Arc::clone(trigger));
-            return true;
+            return None;
         }
         self.waiting_services += usize::from(matches!(**trigger, Trigger::Service(_)));
         let waiting = self.member_events.len();
         self.member_events.insert(number, Arc::clone(trigger));
         match self.last.insert(key, number) {
-            Some(earlier) if waiting >= LONG_QUEUE => self.member_events.remove(&earlier).is_none(),
-            _ if waiting >= MAX_MEMBER_EVENTS => self.pop_member_event().is_none(),
-            _ => true,
+            Some(earlier) if waiting >= LONG_QUEUE => self.member_events.remove(&earlier),
+            _ if waiting >= MAX_MEMBER_EVENTS => self.pop_member_event(),
+            _ => None,
         }
     }
 
@@ -114,13 +106,12 @@ impl Queue {
         Some(trigger)
     }
 
-    /// Returns the next user event or query, if fewer than `max` of their commands run. Drops the
-    /// queries before it that have expired.
+    /// Returns the next user event or query, if fewer than `max` of their commands run.
     pub(super) fn start_other(&mut self, max: usize) -> Option<Arc<Trigger>> {
         if self.running_others >= max {
             return None;
         }
-        let trigger = std::iter::from_fn(|| self.others.pop_front()).find(|it| !it.is_expired())?;
+        let trigger = self.others.pop()?;
         self.running_others += 1;
         Some(trigger)
     }
@@ -145,16 +136,11 @@ impl Queue {
         self.running_member_events + self.running_others
     }
 
-    /// Drops the waiting user events and queries, which declines these. Returns their number.
-    pub(super) fn drop_others(&mut self) -> u64 {
-        std::mem::take(&mut self.others).len() as u64
-    }
-
-    /// Drops all waiting events. Returns their number.
-    pub(super) fn drop_all(&mut self) -> u64 {
+    /// Takes the waiting member events with their numbers.
+    pub(super) fn take_member_events(&mut self) -> BTreeMap<u64, Arc<Trigger>> {
         self.last.clear();
         self.waiting_services = 0;
-        std::mem::take(&mut self.member_events).len() as u64 + self.drop_others()
+        std::mem::take(&mut self.member_events)
     }
 }
 
@@ -185,7 +171,7 @@ mod tests {
         let mut queue = Queue::default();
         let events: Vec<_> =
             (0..1_000).map(|at| event(at / 2, [Alive, Left][at as usize % 2])).collect();
-        assert!((1..).zip(&events).all(|(number, event)| queue.push(number, event)));
+        assert!((1..).zip(&events).all(|(number, event)| queue.push(number, event).is_none()));
         assert_eq!(drain(&mut queue), events.iter().filter_map(|it| key(it)).collect::<Vec<_>>());
     }
 

@@ -1,8 +1,11 @@
 //! Runs a handler again for the keys and instances for which it has failed.
 //!
 //! These events report a state, so a repetition does no harm. Events of members, user events and
-//! queries are actions, and are never repeated. A retry waits outside the handler's queue, so that
-//! it delays no other item.
+//! queries are actions, and are never repeated.
+//!
+//! Retries wait outside the handler's queue, and enter it one at a time: the next one goes to its
+//! end when the last one has run. So a new item waits for one retry at most, and a steady flow of
+//! new items cannot starve the retries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,6 +42,8 @@ pub(super) struct Retries {
     /// The number of items with a pause.
     failing: usize,
     schedule: Schedule<Name>,
+    /// The item whose retry is in the queue, or runs.
+    under_way: Option<Name>,
 }
 
 /// The end of a command leaves this for its caller to do.
@@ -74,6 +79,7 @@ impl Retries {
     /// Notes the end of a command.
     pub(super) fn finish(&mut self, trigger: &Arc<Trigger>, has_failed: bool) -> Sequel {
         let Some(name) = Name::of(trigger) else { return Sequel::Nothing };
+        self.under_way.take_if(|it| *it == name);
         // A parallel handler may have started for a later state.
         let item = self.items.get_mut(&name).filter(|it| Arc::ptr_eq(&it.latest, trigger));
         let Some(item) = item else { return Sequel::Nothing };
@@ -91,14 +97,25 @@ impl Retries {
         if has_failed { Sequel::Missed } else { sequel }
     }
 
-    pub(super) fn next_due(&self) -> Option<Instant> {
-        self.schedule.next_due()
+    /// Treats a state that a full queue has dropped as a failure. Returns false if it gets no retry.
+    pub(super) fn postpone(&mut self, trigger: &Arc<Trigger>) -> bool {
+        self.start(trigger);
+        Name::of(trigger).is_some() && !matches!(self.finish(trigger, true), Sequel::Missed)
     }
 
-    /// Returns a state whose pause is over.
+    pub(super) fn next_due(&self) -> Option<Instant> {
+        if self.under_way.is_some() { None } else { self.schedule.next_due() }
+    }
+
+    /// Returns a state whose pause is over, unless a retry is under way. The caller must queue it.
     pub(super) fn pop_due(&mut self) -> Option<Arc<Trigger>> {
+        if self.under_way.is_some() {
+            return None;
+        }
         let name = self.schedule.pop_due()?;
-        self.items.get(&name).map(|it| Arc::clone(&it.latest))
+        let latest = Arc::clone(&self.items.get(&name)?.latest);
+        self.under_way = Some(name);
+        Some(latest)
     }
 
     /// Returns the number of items whose last finished command has failed.
@@ -176,6 +193,34 @@ mod tests {
         let sequel = run(&mut retries, &gone, false);
         assert!(matches!(&sequel, Sequel::Repeat(it) if Arc::ptr_eq(it, &moved)), "{sequel:?}");
         assert!(matches!(run(&mut retries, &moved, false), Sequel::Nothing));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn retries_enter_the_queue_one_by_one() {
+        let failing = ["a", "b", "c"].map(|service| instance(service, "passing"));
+        let mut retries = Retries::default();
+        for trigger in &failing {
+            run(&mut retries, trigger, true);
+        }
+        advance(MAX_PAUSE).await;
+        for expected in &failing {
+            let retry = retries.pop_due().unwrap();
+            assert!(Arc::ptr_eq(&retry, expected));
+            run(&mut retries, &instance("new", "passing"), false);
+            assert!(retries.pop_due().is_none() && retries.next_due().is_none());
+            run(&mut retries, &retry, true);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn retry_that_the_queue_drops_comes_again() {
+        let (mut retries, trigger) = (Retries::default(), instance("web", "passing"));
+        run(&mut retries, &trigger, true);
+        for _ in 0..2 {
+            advance(MAX_PAUSE).await;
+            let retry = retries.pop_due().unwrap();
+            assert!(retries.postpone(&retry));
+        }
     }
 
     #[test]

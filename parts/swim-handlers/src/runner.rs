@@ -9,6 +9,7 @@ use tracing::warn;
 use crate::filter::Handler;
 use crate::missed::MissedEvents;
 use crate::queue::Queue;
+use crate::removals::Name;
 use crate::retries::Retries;
 use crate::script;
 use crate::stderr::Quota;
@@ -29,10 +30,31 @@ pub(super) struct Runner {
 impl Runner {
     /// Queues an event, whose `number` is above all earlier ones.
     pub(super) fn push(&mut self, number: u64, trigger: &Arc<Trigger>) {
-        if !self.queue.push(number, trigger) {
+        if let Some(dropped) = self.queue.push(number, trigger)
+            && !self.retries.postpone(&dropped)
+        {
             self.count_missed("too slow");
-            trigger.decline(Decline::Busy);
+            dropped.decline(Decline::Busy);
         }
+    }
+
+    /// Takes over the waiting events of a removed runner. Returns the number of those that this
+    /// handler does not match.
+    pub(super) fn take_over(&mut self, queue: &mut Queue) -> u64 {
+        // A new handler gets the keys and instances that exist anyway, in their latest state.
+        let member_events = queue.take_member_events().into_iter();
+        let member_events =
+            member_events.filter(|(_, it)| it.is_removal() || Name::of(it).is_none());
+        let others = queue.others.take_all().into_iter().map(|it| (0, it));
+        let mut unmatched = 0;
+        for (number, trigger) in member_events.chain(others) {
+            if self.handler.matches(&trigger) {
+                self.push(number, &trigger);
+            } else {
+                unmatched += 1;
+            }
+        }
+        unmatched
     }
 
     /// Queues the state of a key or an instance again, unless a later one waits.

@@ -123,3 +123,43 @@ fn repaired_handler_gets_the_failed_removal() {
     agent.ok(&["reload"]);
     until("the removal is repeated", || read(&place.join("new")) == "gone\n");
 }
+
+#[test]
+fn new_key_waits_for_one_retry_at_most() {
+    let place = directory("handler-retry-order");
+    // The first runs fail at once, and the retries hang.
+    let command = format!(
+        "echo $SWIM_KV_KEY >> log; [ $(grep -c $SWIM_KV_KEY log) = 2 ] && {{ {}; }}",
+        shell_until("[ -e go ]")
+    );
+    let agent = Agent::start("a", &[&handler("kv:k", &place, &command)]);
+    let log = || Vec::from_iter(read(&place.join("log")).lines().map(str::to_owned));
+    let set = r#"{"set": {"k1": "", "k2": "", "k3": ""}}"#;
+    let client = ureq::Agent::config_builder().proxy(None).build().new_agent();
+    let request = client.put(format!("http://{}/v1/kv", agent.http));
+    request.content_type("application/json").send(set).unwrap();
+    until("the first retry hangs", || log().len() == 4);
+    agent.ok(&["kv", "set", "k4", ""]);
+    fs::write(place.join("go"), "").unwrap();
+    until("all have had their retry", || log().len() == 8);
+    assert_eq!(log()[3..5], ["k1", "k4"]);
+}
+
+#[test]
+fn restart_of_a_member_removes_no_stored_key() {
+    let place = directory("handler-restarted-owner");
+    let config = file("no-leave.toml", "leave_on_stop = false\ntolerate_pause = '10m'\n");
+    let command = "echo $SWIM_KV_ACTION $SWIM_KV_KEY >> log";
+    let agent = Agent::start("a", &["--config", &config, &handler("kv:k", &place, command)]);
+    let (join, data) = (format!("--join={}", agent.gossip), place.join("data"));
+    let args = ["--config", &config, &join, "--data-dir", data.to_str().unwrap()];
+    let mut owner = Agent::start("b", &args);
+    owner.ok(&["kv", "set", "k1", "stored"]);
+    owner.ok(&["kv", "set", "k2", "ephemeral", "--ephemeral"]);
+    until("both are handled", || read(&place.join("log")) == "set k1\nset k2\n");
+    owner.process.signal(Signal::TERM);
+    owner.process.wait();
+    let _owner = Agent::start("b", &[&args[..], &["--bind", &owner.gossip.to_string()]].concat());
+    until("the ephemeral key is gone", || read(&place.join("log")).contains("remove k2"));
+    assert_eq!(read(&place.join("log")), "set k1\nset k2\nremove k2\n");
+}

@@ -27,6 +27,7 @@ mod embedded;
 mod environment;
 mod flood;
 mod force_leave;
+mod handler_backlog;
 mod handler_failures;
 mod handler_file;
 mod handler_json;

@@ -99,15 +99,16 @@ impl Dispatcher {
 
     /// Gives the commands time to finish, then sends them SIGTERM. Dropping this kills the rest.
     ///
-    /// Waiting user events and queries are dropped at once. Only member events still start.
+    /// Only member events still start. Waiting queries are dropped at once, and so are the user
+    /// events that were not [stored](Self::store_events).
     pub(crate) async fn stop(mut self) {
         let mut dropped: Vec<u64> =
-            self.runners.iter_mut().map(|it| it.queue.drop_others()).collect();
+            self.runners.iter_mut().map(|it| it.queue.others.take_all().len() as u64).collect();
         self.run_remaining(DRAIN_TIME).await;
         self.settle();
         let mut is_complete = true;
         for (runner, dropped) in self.runners.iter_mut().zip(&mut dropped) {
-            let member_events = runner.queue.drop_all();
+            let member_events = runner.queue.take_member_events().len() as u64;
             is_complete &= member_events == 0;
             *dropped += member_events;
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use swim_cluster::internal::LastingKeys;
 use swim_cluster::kv::Copies;
 use swim_cluster::{MemberEvent, MemberState, Reason, ReceivedQuery};
 use tokio::time::Instant;
@@ -17,8 +18,13 @@ impl Dispatcher {
     /// Passes the changed keys to the runners. Those with an ID above `last_old` get all keys.
     pub(super) fn pass_keys(&mut self, last_old: Option<u64>) {
         let is_new = |id| last_old.is_some_and(|last| id > last);
-        let now =
-            if self.wants("kv") { self.surroundings.node.kv().all() } else { Copies::default() };
+        let now = if self.wants("kv") {
+            let node = &self.surroundings.node;
+            self.lasting_keys.get_or_insert_with(|| LastingKeys::new(node)).current()
+        } else {
+            self.lasting_keys = None;
+            Copies::default()
+        };
         let before = std::mem::replace(&mut self.keys, now.clone());
         for (base, for_new) in
             [(before, false)].into_iter().chain(last_old.map(|_| (Copies::default(), true)))
@@ -91,7 +97,7 @@ impl Dispatcher {
 
     pub(super) fn dispatch_due(&mut self) {
         for runner in &mut self.runners {
-            while let Some(trigger) = runner.retries.pop_due() {
+            if let Some(trigger) = runner.retries.pop_due() {
                 self.last_number += 1;
                 runner.repeat(self.last_number, &trigger);
             }
