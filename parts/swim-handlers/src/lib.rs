@@ -153,7 +153,7 @@ impl Handlers {
     }
 
     /// Starts no more commands for new events, and gives the others time to end. Returns a future
-    /// for their end, and one for the storing of the waiting events, which lasts until the node stops.
+    /// for their end, and one for the storing of the waiting events, which ends after the node.
     pub fn stop(&mut self) -> [impl Future<Output = ()> + use<>; 2] {
         self.stop = None;
         // The thread may block on a disk that hangs, so there is a time limit.

@@ -97,7 +97,7 @@ impl Retries {
         if has_failed { Sequel::Missed } else { sequel }
     }
 
-    /// Treats a state that a full queue has dropped as a failure. Returns false if it gets no retry.
+    /// Treats a state that a full queue drops as a failure. Returns false if it gets no retry.
     pub(super) fn postpone(&mut self, trigger: &Arc<Trigger>) -> bool {
         self.start(trigger);
         Name::of(trigger).is_some() && !matches!(self.finish(trigger, true), Sequel::Missed)

@@ -262,7 +262,8 @@ mod tests {
 
     #[test]
     fn first_format_opens_beside_a_damaged_line() {
-        let line = r#"{"handler": {"filters": ["user"], "script": "a", "command": 12638187200555641996},
+        let line = r#"{"handler": {"filters": ["user"], "script": "a",
+            "command": 12638187200555641996},
             "stopped": TIME, "events": [{"payload_base64": "djQy", "event":
             {"name": "e", "payload": [], "origin": "b", "ltime": 7, "time": TIME}}]}"#;
         let time = serde_json::to_string(&SystemTime::now()).unwrap();

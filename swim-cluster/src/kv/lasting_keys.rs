@@ -75,7 +75,7 @@ impl LastingKeys {
         self.shown.clone()
     }
 
-    /// Waits until the keys may have changed. Returns `None` when the node has stopped. Cancel safe.
+    /// Waits until the keys may have changed. Returns `None` after the node stops. Cancel safe.
     pub async fn changed(&mut self) -> Option<Copies> {
         match self.restarts.values().min() {
             Some(end) => timeout_at(*end, self.views.changed()).await.unwrap_or(Ok(())).ok()?,
