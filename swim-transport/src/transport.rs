@@ -84,6 +84,9 @@ pub trait Transport: Send + Sync + 'static {
     /// The first datagram to an address may start a handshake. Datagrams sent meanwhile wait in a
     /// bounded queue or are lost. `to` can be any address, because peers report addresses.
     ///
+    /// A peer that does not receive must not hold up the datagrams to others. So do not let peers
+    /// share a queue that only their reading empties, such as the buffer of a Unix datagram socket.
+    ///
     /// # Errors
     ///
     /// Only if the transport itself is broken, or if the datagram is larger than

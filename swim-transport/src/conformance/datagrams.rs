@@ -240,3 +240,31 @@ pub async fn flood_is_lost_and_leaves_the_receiver_well<T: Transport>(make: impl
     }
     deliver(claim, &a, &b, b"after the flood", &mut BytesMut::new()).await;
 }
+
+/// Datagrams for a peer that does not receive take no room from those for other peers. Otherwise
+/// one paused member cuts all others off from each other.
+pub async fn paused_peer_blocks_no_others<T: Transport>(make: impl AsyncFn() -> T) {
+    /// More than the buffers of a connection hold.
+    const FLOOD_BYTES: usize = 16 << 20;
+    let claim = "paused_peer_blocks_no_others";
+    let (sender, paused, healthy) = (make().await, make().await, make().await);
+    let mut buf = BytesMut::new();
+    // The first datagram may start a handshake.
+    deliver(claim, &sender, &paused, b"before the pause", &mut buf).await;
+    // A buffer may count bytes or datagrams, and may have room for a short one after a long one.
+    let usual = 1000.min(sender.max_datagram());
+    for size in [sender.max_datagram(), usual] {
+        let datagram = vec![1; size];
+        for sent in 0..(FLOOD_BYTES / size).min(10_000) {
+            if let Err(error) = sender.send_to(paused.local_addr(), &datagram) {
+                panic!("{claim}: a full queue must lose the datagram: {error}");
+            }
+            if sent % 100 == 0 {
+                // A task of the transport may pass the datagrams on.
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        }
+    }
+    let claim = format!("{claim}: after a flood to a peer that does not receive");
+    deliver(&claim, &sender, &healthy, &vec![2; usual], &mut buf).await;
+}

@@ -74,6 +74,7 @@ pub async fn run_all<T: Transport>(make: impl AsyncFn() -> T) {
     signature_proves_its_author(make).await;
     many_senders_one_receiver(make).await;
     flood_is_lost_and_leaves_the_receiver_well(make).await;
+    paused_peer_blocks_no_others(make).await;
     stream_carries_bytes_both_ways(make).await;
     large_transfers_cross_whole(make).await;
     half_close_leaves_the_other_half_open(make).await;

@@ -27,6 +27,7 @@ enum Defect {
     LosesOnCancel,
     ConfusesSenders,
     EndsOnAnEmptyDatagram,
+    SharesItsSendBuffer,
     LosesStreamsOnCancel,
     MakesUpPeers,
     ConnectsToNobody,
@@ -133,6 +134,8 @@ impl Transport for Defective {
                 });
                 return Ok(());
             }
+            // No peer of this test reads so many.
+            SharesItsSendBuffer if self.contacted.lock().unwrap().len() > 2_000 => return Ok(()),
             Truncates => return self.inner.send_to(to, &datagram[..datagram.len().min(1000)]),
             _ => {}
         }
@@ -253,6 +256,7 @@ async fn defects_of_datagrams_are_found() {
     broken!(datagrams::recv_is_cancel_safe, LosesOnCancel);
     broken!(datagrams::many_senders_one_receiver, ConfusesSenders);
     broken!(datagrams::empty_datagram_is_harmless, EndsOnAnEmptyDatagram);
+    broken!(datagrams::paused_peer_blocks_no_others, SharesItsSendBuffer);
     broken!(datagrams::unknown_address_is_not_authenticated, ValidatesAll);
     broken!(datagrams::unknown_address_is_not_authenticated, ValidatesBySending);
     broken!(datagrams::unknown_address_is_not_authenticated, ForgetsThatItAuthenticates);
