@@ -63,7 +63,7 @@ pub(crate) async fn drive(
     stop: impl Future,
 ) -> Result<()> {
     let codec = ProtobufCodec::new("swim")?;
-    // For a transport that has only datagrams, add `.without_streams()`.
+    // For a transport that has only datagrams, add `.without_streams()` and lower `event_limit`.
     let packer = Packer::new(&codec, MAX_DATAGRAM.min(transport.max_datagram()));
     let (transport, mut datagram) = (Arc::new(transport), BytesMut::new());
     let (mut stop, mut is_leaving) = (pin!(stop), false);

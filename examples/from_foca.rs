@@ -19,6 +19,9 @@ use swim_wire::{Codec, Packer, Packet, ProtobufCodec};
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 const MAX_DATAGRAM: usize = 1_232;
+/// Without streams, an event must fit into one datagram with its headers. A longer one would be
+/// lost, and delay the events after it.
+pub(crate) const EVENT_LIMIT: usize = MAX_DATAGRAM - 256;
 /// A socket accepts no timeout of zero.
 const MIN_WAIT: Duration = Duration::from_millis(1);
 
@@ -84,7 +87,7 @@ impl Driver {
             );
         }
         // A new address causes an `Event`, but no `MembershipChange`.
-        let options = Options { events: true, ..options };
+        let options = Options { events: true, event_limit: EVENT_LIMIT, ..options };
         let core = GossipProtocol::builder(name.into(), address)
             .unix_time(now)
             .options(options)

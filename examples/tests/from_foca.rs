@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use swim_core::{GossipAction, GossipProtocol, Options};
+use swim_core::{EventError, GossipAction, GossipProtocol, Options};
 
 #[expect(dead_code, reason = "its `main`")]
 #[path = "../from_foca.rs"]
 mod example;
 
-use example::Driver;
 use example::Notification::{self, Isolated, MemberDown, MemberMoved, MemberUp, Reconnected};
+use example::{Driver, EVENT_LIMIT};
 
 fn addr(host: u8) -> SocketAddr {
     ([10, 0, 0, host], 7946).into()
@@ -23,13 +23,15 @@ struct Cluster {
     drivers: BTreeMap<SocketAddr, (Driver, Instant)>,
     /// The notifications on host 1.
     notifications: Vec<Notification>,
+    /// The number of user events that all hosts together have received.
+    events: usize,
 }
 
 impl Cluster {
     /// Starts the members `a` to `d` on the hosts 1 to 4.
     fn new() -> Self {
-        let (elapsed, drivers, notifications) = Default::default();
-        let mut cluster = Self { elapsed, drivers, notifications };
+        let (elapsed, drivers, notifications, events) = Default::default();
+        let mut cluster = Self { elapsed, drivers, notifications, events };
         cluster.start("a", 1, 1_000);
         for (name, host) in [("b", 2), ("c", 3), ("d", 4)] {
             cluster.start(name, host, 1_000);
@@ -60,6 +62,9 @@ impl Cluster {
             if from == addr(1) {
                 sender.notify(&actions, |it| self.notifications.push(it));
             }
+            let is_event =
+                |action: &&GossipAction| matches!(action, GossipAction::UserEvent { .. });
+            self.events += actions.iter().filter(is_event).count();
             for packet in sender.datagrams(&actions) {
                 if let Some((receiver, _)) = self.drivers.get_mut(&packet.to) {
                     queue.push_back((packet.to, receiver.handle_datagram(from, &packet.bytes)));
@@ -120,6 +125,23 @@ fn isolation_and_its_end_are_reported() {
     assert_eq!(cluster.run(60), [Isolated]);
     cluster.drivers.extend(others);
     assert_eq!(cluster.run(30), [Reconnected]);
+}
+
+#[test]
+fn each_accepted_event_arrives_at_once() {
+    let mut cluster = Cluster::new();
+    let (driver, _) = cluster.drivers.get_mut(&addr(1)).unwrap();
+    let error = driver.core.send_event("e", [0; 2_000]).unwrap_err();
+    assert!(matches!(error, EventError::TooLarge { limit: EVENT_LIMIT, .. }), "{error}");
+    let longest = (0..2_000).rfind(|len| driver.core.check_event("e", &vec![0; *len]).is_ok());
+    // Events of several senders name each other as predecessors, which takes room.
+    for round in 1..=5 {
+        for host in 1..=4 {
+            cluster.call(host, |core| core.send_event("e", vec![0; longest.unwrap()]).unwrap());
+        }
+        cluster.run(1);
+        assert_eq!(cluster.events, round * 4 * 4);
+    }
 }
 
 #[test]

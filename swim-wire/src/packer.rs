@@ -108,7 +108,18 @@ impl<'c> Packer<'c> {
     /// Packs for a driver that has only datagrams. Long lists of members are divided.
     ///
     /// A single record, user event or answer that exceeds a datagram cannot be divided. Its packet
-    /// still has [`Packet::by_stream`], and the driver drops it.
+    /// still has [`Packet::by_stream`], and the driver drops it. A lost event also delays the next
+    /// ones. **So set [`event_limit`](swim_core::Options::event_limit) to the room in a datagram**,
+    /// which is 256 bytes less than its size. The sender of a longer event then gets an error.
+    ///
+    /// ```
+    /// use swim_core::{GossipProtocol, Options};
+    ///
+    /// let options = Options { event_limit: 1_232 - 256, ..Options::lan() };
+    /// let builder = GossipProtocol::builder("a".into(), "10.0.0.1:7946".parse()?);
+    /// assert!(builder.options(options).build()?.send_event("long", [0; 2_000]).is_err());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// Use this on all members or on none. Members with streams, such as the nodes of
     /// `swim-cluster`, send only the first part of a long list by datagram. Among them, a member
