@@ -1,7 +1,10 @@
 //! Timers and tasks for callers that may be on a thread without Tokio.
 
+use std::time::Duration;
+
 use swim_transport::internal::boxed;
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -27,5 +30,18 @@ pub(crate) async fn sleep_until(node: &NodeContext, until: Instant) {
         sleep.await;
     } else {
         let _ = run_on(&node.runtime, sleep).await;
+    }
+}
+
+/// Waits until an output of the node changes, at most for this time.
+pub(crate) async fn wait_for_change<T>(
+    node: &NodeContext,
+    output: &mut watch::Receiver<T>,
+    at_most: Duration,
+) -> Result<(), Stopped> {
+    tokio::select! {
+        biased;
+        changed = output.changed() => changed.map_err(|_| Stopped),
+        () = sleep_until(node, Instant::now() + at_most) => Ok(()),
     }
 }

@@ -11,6 +11,8 @@ mod stopping;
 
 mod metadata;
 
+pub(crate) mod filtered;
+
 pub(crate) mod leader;
 
 pub(crate) mod queries;

@@ -268,3 +268,26 @@ async fn survivor_of_a_crash_leads_at_once_and_for_good() {
     sleep(2 * SECOND).await;
     assert_eq!(time_without_lead(&nodes[1], 1, 3 * STABLE).await, Duration::ZERO);
 }
+
+#[tokio::test(start_paused = true)]
+async fn minority_names_no_leader() {
+    let network = Network::new();
+    let nodes = stable_cluster(&network, 5).await;
+    split(&network, 3, 5);
+    sleep(2 * STABLE).await;
+    for (at, node) in nodes.iter().enumerate() {
+        let state = node.watch_leader(STABLE, 5).current();
+        assert_eq!((state.leader.as_deref(), state.is_leader), ((at < 3).then_some("n1"), at == 0));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_names_itself_only_while_it_leads() {
+    let network = Network::new();
+    let nodes = stable_cluster(&network, 1).await;
+    let _second = builder(&network, 2).spawn().await.unwrap();
+    assert!(alive(&nodes[0], 2).await.has_quorum(3));
+    let mut watch = nodes[0].watch_leader(STABLE, 3);
+    assert_eq!(watch.current().leader, None, "the quorum is new");
+    assert_eq!(watch.wait_for(|it| it.is_leader).await.unwrap().leader.as_deref(), Some("n1"));
+}
