@@ -6,102 +6,105 @@
 //! ```
 //!
 //! Each key has one copy, so a crash loses the keys of that member. Of two writes to a key, the one
-//! with the later system time wins.
+//! with the later system time wins. A member without a quorum keeps its keys, and takes no writes.
 
-use std::collections::{HashMap, HashSet};
-use std::error::Error;
-use std::path::Path;
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
-use swim_cluster::{Decline, Node, RequestError, WeakNode};
+use swim_cluster::{Decline, Group, HandlerError, Node, NodeBuilder, Owner, RequestError};
+use swim_cluster::{Shards, Transport};
 use tokio::time::{sleep, timeout};
 
-type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
+type Result<T> = std::result::Result<T, HandlerError>;
 /// The time of a write in microseconds, and its value.
 type Entry = (u64, String);
 
-/// Pause before a step is tried again, while the members' rings differ.
-const RETRY: Duration = Duration::from_millis(100);
-
-/// The keys that one member stores.
-#[derive(Default)]
-struct Shard {
-    entries: HashMap<String, Entry>,
-    /// The keys that were written since they were last sent to another member.
-    received: HashSet<String>,
-    is_draining: bool,
-}
-
-impl Shard {
-    fn store(&mut self, key: String, entry: Entry) -> std::result::Result<(), Decline> {
-        if self.is_draining {
-            return Err(Decline::Busy);
-        }
-        self.received.insert(key.clone());
-        let stored = self.entries.entry(key).or_default();
-        *stored = entry.max(std::mem::take(stored));
-        Ok(())
-    }
-
-    fn start_sending(&mut self, key: &str) -> Option<Entry> {
-        self.received.remove(key);
-        self.entries.get(key).cloned()
-    }
-}
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
-struct Cache {
+pub(crate) struct Cache {
     node: Node,
-    shard: Arc<Mutex<Shard>>,
+    shards: Shards,
+    entries: Arc<Mutex<HashMap<String, Entry>>>,
 }
 
 impl Cache {
-    async fn start(name: &str, seed: Option<&Self>, folder: &Path) -> Result<Self> {
-        let seed = seed.map(|seed| seed.node.advertise_addr().to_string());
-        // In standby, the member gets no keys before it has its handlers.
-        let node = Node::builder().name(name).bind("127.0.0.1:0".parse()?).join(seed);
-        let node = node.data_dir(folder.join(name)).standby(true).spawn().await?;
-        let shard = Arc::<Mutex<Shard>>::default();
-        let (read, written) = (Arc::clone(&shard), Arc::clone(&shard));
+    /// Starts a member of a cluster that has `size` members.
+    pub(crate) async fn start(builder: NodeBuilder<impl Transport>, size: usize) -> Result<Self> {
+        // In standby, the member gets no shards before it has its handlers.
+        let node = builder.standby(true).spawn().await?;
+        let shards = node.shards(64, Group::of(size));
+        let cache = Self { node: node.clone(), shards, entries: Arc::default() };
+        let (reader, writer) = (cache.clone(), cache.clone());
         node.handle_requests("get", async move |request| {
             let key = str::from_utf8(request.payload())?;
-            Ok(serde_json::to_vec(&read.lock().unwrap().entries.get(key))?)
+            Ok(serde_json::to_vec(&reader.entries.lock().unwrap().get(key))?)
         });
-        node.handle_requests("put", async move |request| {
-            let (key, entry) = serde_json::from_slice(request.payload())?;
-            written.lock().unwrap().store(key, entry)?;
-            Ok(Vec::new())
-        });
-        node.joined().await?;
-        // A member that loads its keys from a database would next wait for a majority in the ring.
-        // This one starts empty, and hands over what it gets while the ring is still small.
+        node.handle_requests("put", async move |request| writer.store(request.payload()));
+        tokio::spawn(cache.clone().hold_shards());
+        node.joined_within(TIMEOUT).await?;
         node.set_standby(false).await?;
-        tokio::spawn(follow_ring(node.downgrade(), Arc::clone(&shard)));
-        Ok(Self { node, shard })
+        Ok(cache)
     }
 
-    async fn put(&self, key: &str, value: &str) -> Result<()> {
-        let entry: Entry = (UNIX_EPOCH.elapsed()?.as_micros().try_into()?, value.to_owned());
-        let write = serde_json::to_vec(&(key, entry))?;
-        loop {
-            let ring = self.node.members().ring();
-            match self.node.request(ring.owner(key).ok_or("no member")?, "put", &*write).await {
-                Ok(_) => return Ok(()),
-                // The owner drains, leaves or has gone, and this node's ring follows soon.
-                Err(RequestError::Overloaded | RequestError::Gone(_)) => sleep(RETRY).await,
-                Err(error) => return Err(error.into()),
+    fn store(&self, write: &[u8]) -> Result<Vec<u8>> {
+        let (key, entry): (String, Entry) = serde_json::from_slice(write)?;
+        // The lock comes first, so that a handover sees each write that has passed the check.
+        let mut entries = self.entries.lock().unwrap();
+        if !self.shards.holds(self.shards.of(&key)) {
+            return Err(Decline::Busy.into());
+        }
+        let stored = entries.entry(key).or_default();
+        *stored = entry.max(std::mem::take(stored));
+        Ok(Vec::new())
+    }
+
+    async fn hold_shards(self) {
+        while let Ok(shard) = self.shards.gained().await {
+            let (cache, id) = (self.clone(), shard.id());
+            tokio::spawn(async move { shard.hand_over(|to| cache.send_shard(id, to)).await });
+        }
+    }
+
+    /// Sends each key of a lost shard to its owner, and deletes it once that member has it.
+    async fn send_shard(&self, id: u32, to: Owner) -> Result<()> {
+        let mut writes = Vec::new();
+        for (key, entry) in self.entries.lock().unwrap().iter() {
+            if self.shards.of(key) == id {
+                writes.push((key.clone(), entry.clone()));
             }
         }
+        for write in writes {
+            self.node.request(to.name(), "put", serde_json::to_vec(&write)?).await?;
+            self.entries.lock().unwrap().remove(&write.0);
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn put(&self, key: &str, value: &str) -> Result<()> {
+        let entry: Entry = (UNIX_EPOCH.elapsed()?.as_micros().try_into()?, value.to_owned());
+        let write = serde_json::to_vec(&(key, entry))?;
+        for _ in 0..300 {
+            if let Some(owner) = self.shards.owner(self.shards.of(key)) {
+                match self.node.request(owner.name(), "put", &*write).await {
+                    // The shard is moving, and this node's view follows soon.
+                    Err(RequestError::Overloaded | RequestError::Gone(_)) => {}
+                    answer => return Ok(answer.map(drop)?),
+                }
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+        Err("no member takes the key".into())
     }
 
     /// Asks the owner. If the key is not there, it may be on its way: the other members are asked,
     /// and then all again, because it may have passed the search.
-    async fn get(&self, key: &str) -> Result<Option<String>> {
+    pub(crate) async fn get(&self, key: &str) -> Result<Option<String>> {
+        let owner = self.shards.owner(self.shards.of(key)).ok_or("the key has no owner")?;
         let members = self.node.members();
-        let ring = members.ring();
-        let all = || members.live().map(|member| member.name.as_str());
-        for member in ring.owner(key).into_iter().chain(all()).chain(all()) {
+        let all = Vec::from_iter(members.live().map(|member| member.name.as_str()));
+        for member in [&[owner.name()][..], &all, &all].concat() {
             let answer = match self.node.request(member, "get", key).await {
                 Err(RequestError::Gone(_) | RequestError::Overloaded | RequestError::NoHandler) => {
                     continue;
@@ -116,52 +119,20 @@ impl Cache {
     }
 
     /// Hands all keys over, and leaves.
-    async fn drain(self) -> Result<()> {
-        self.node.set_standby(true).await?;
-        self.shard.lock().unwrap().is_draining = true;
-        while !self.shard.lock().unwrap().entries.is_empty() {
-            self.node.members().ring().members().next().ok_or("no member can take the keys")?;
-            sleep(RETRY).await;
-        }
+    pub(crate) async fn drain(self) -> Result<()> {
+        timeout(TIMEOUT, self.shards.drain()).await??;
         Ok(self.node.leave().await?)
     }
 }
 
-/// Moves keys to their owners until the node stops. It looks regularly too, because a member with
-/// an older ring can send a key here.
-async fn follow_ring(node: WeakNode, shard: Arc<Mutex<Shard>>) -> Option<()> {
-    let mut changes = node.upgrade()?.watch();
-    loop {
-        hand_over(&node.upgrade()?, &shard).await;
-        let _ = timeout(5 * RETRY, changes.changed()).await;
-    }
-}
-
-/// Sends each key of another owner there, and deletes it once that member has it.
-async fn hand_over(node: &Node, shard: &Mutex<Shard>) {
-    let ring = node.members().ring();
-    let keys: Vec<String> = shard.lock().unwrap().entries.keys().cloned().collect();
-    for key in keys {
-        let Some(owner) = ring.owner(&key).filter(|owner| *owner != node.name()) else { continue };
-        let Some(entry) = shard.lock().unwrap().start_sending(&key) else { continue };
-        let Ok(write) = serde_json::to_vec(&(&key, &entry)) else { continue };
-        if node.request(owner, "put", write).await.is_err() {
-            continue;
-        }
-        // An entry that has arrived meanwhile stays, also an equal one: a member with another ring
-        // may have sent it here, and deletes its copy.
-        let mut shard = shard.lock().unwrap();
-        if !shard.received.remove(&key) {
-            shard.entries.remove(&key);
-        }
-    }
-}
-
-/// Writes and reads keys during two joins and a rolling restart. Returns the number of reads that
+/// Writes and reads keys during a join and a rolling restart. Returns the number of reads that
 /// missed a key, and the number of keys that the members store.
 pub(crate) async fn run() -> Result<(usize, usize)> {
-    let folder = tempfile::tempdir()?;
-    let mut caches = vec![Cache::start("a", None, folder.path()).await?];
+    let start = async |name: &str, seed: Option<&Cache>| {
+        let seed = seed.map(|seed| seed.node.advertise_addr().to_string());
+        Cache::start(Node::builder().name(name).bind("127.0.0.1:0".parse()?).join(seed), 3).await
+    };
+    let mut caches = vec![start("a", None).await?];
     let (mut keys, mut missed) = (Vec::new(), 0);
     for name in ["b", "c", "a", "b", "c"] {
         // The members change while the last one is used.
@@ -170,7 +141,7 @@ pub(crate) async fn run() -> Result<(usize, usize)> {
             if caches[0].node.name() == name {
                 caches.remove(0).drain().await?;
             }
-            caches.push(Cache::start(name, Some(&user), folder.path()).await?);
+            caches.push(start(name, Some(&user)).await?);
             Result::Ok(())
         };
         let usage = async {
@@ -186,10 +157,8 @@ pub(crate) async fn run() -> Result<(usize, usize)> {
         tokio::try_join!(change, usage)?;
     }
     let mut stored = HashMap::new();
-    // Each restarted member owns keys again.
-    caches[2].node.watch().wait_for(|members| members.ring().members().len() == 3).await?;
     for cache in &caches {
-        stored.extend(cache.shard.lock().unwrap().entries.clone());
+        stored.extend(cache.entries.lock().unwrap().clone());
     }
     for cache in caches {
         cache.node.leave().await?;

@@ -4,59 +4,44 @@
 //! ```sh
 //! cargo run -p swim-cluster --example job
 //! ```
-//!
-//! The lead is a hint and no lock, so the job must tolerate a round that runs twice.
 
 use std::error::Error;
 use std::time::Duration;
 
-use swim_cluster::{LeaderWatch, Node, Stopped};
-use tokio::sync::mpsc;
+use swim_cluster::{Group, Node, Stopped};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-/// Size of the complete cluster.
-const EXPECTED: usize = 3;
-/// Time for which a member must be live before it leads. A real service takes ten seconds or more.
-const STABLE_FOR: Duration = Duration::from_secs(1);
-
-/// Runs `job` whenever this node leads, and drops it when the lead is lost.
-async fn run_while_leading(mut leader: LeaderWatch, job: impl AsyncFn()) -> Result<(), Stopped> {
-    loop {
-        leader.wait_for(|it| it.is_leader).await?;
-        tokio::select! {
-            biased;
-            lost = leader.wait_for(|it| !it.is_leader) => drop(lost?),
-            () = job() => {}
+/// Sends a report every 200 ms, whenever this node leads.
+async fn report(node: Node, reports: UnboundedSender<String>) -> Result<(), Stopped> {
+    // A real service keeps the default of ten seconds.
+    let group = Group::of(3).stable_for(Duration::from_secs(1));
+    let job = async || {
+        while reports.send(node.name().to_owned()).is_ok() {
+            tokio::time::sleep(Duration::from_millis(200)).await;
         }
-    }
+    };
+    node.lead(group, job).await
 }
 
 /// Runs the three members. Returns those that ran the job, in order.
 pub(crate) async fn run() -> Result<Vec<String>, Box<dyn Error>> {
-    let (reports, mut received) = mpsc::unbounded_channel();
+    let (reports, mut received) = unbounded_channel();
     let (mut nodes, mut seeds) = (Vec::new(), Vec::new());
     for name in ["a", "b", "c"] {
         let node = Node::builder().name(name).bind("127.0.0.1:0".parse()?).join(seeds.clone());
         // On its own thread, the node stays alive even if the job blocks this runtime.
-        let node = node.standby(true).spawn_on_thread().await?;
-        node.joined().await?;
+        let node = node.spawn_on_thread().await?;
+        node.joined_within(Duration::from_secs(30)).await?;
+        tokio::spawn(report(node.clone(), reports.clone()));
         seeds.push(node.advertise_addr().to_string());
-        let (leader, reports) = (node.watch_leader(STABLE_FOR, EXPECTED), reports.clone());
-        tokio::spawn(run_while_leading(leader, async move || {
-            let _ = reports.send(name.to_owned());
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }));
-        // Until now, the member could have got the lead without being able to run the job.
-        node.set_standby(false).await?;
         nodes.push(node);
     }
 
     let mut workers = Vec::from_iter(received.recv().await);
     nodes.remove(0).abort().await;
-    while let Some(worker) = received.recv().await {
-        if !workers.contains(&worker) {
-            workers.push(worker);
-            break;
-        }
+    while workers.len() < 2 {
+        workers.extend(received.recv().await);
+        workers.dedup();
     }
     for node in nodes {
         node.leave().await?;

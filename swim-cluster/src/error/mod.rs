@@ -169,6 +169,24 @@ impl SpawnError {
     }
 }
 
+/// Reason why [`Node::joined_within`](crate::Node::joined_within) has failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum NotJoined {
+    /// The time is over. The node goes on trying.
+    #[error("the node has not joined within {limit:?}: {why}")]
+    #[non_exhaustive]
+    TimedOut {
+        /// Given limit.
+        limit: Duration,
+        /// Reason, as text. [`Node::info`](crate::Node::info) has it as data.
+        why: String,
+    },
+    /// The node has stopped.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
 /// Reason why an event or a query was rejected. Nothing was sent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]

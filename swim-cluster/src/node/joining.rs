@@ -1,10 +1,15 @@
 //! Joins, and the removal of other members.
 
+use std::time::Duration;
+
 use swim_core::{MemberId, MemberState};
+use swim_transport::CertificateProblem;
+use tokio::time::Instant;
 
 use crate::calls::command::Command;
-use crate::context::tasks::run_on;
-use crate::error::{ForceLeaveError, JoinError, Joined, Stopped};
+use crate::context::tasks::{run_on, sleep_until};
+use crate::diagnostics::Info;
+use crate::error::{ForceLeaveError, JoinError, Joined, NotJoined, Stopped};
 use crate::node::Node;
 
 /// # Join, and remove other members
@@ -16,11 +21,9 @@ impl Node {
     ///
     /// A node that is a seed itself starts the cluster if no other seed answers for ten seconds.
     /// Any other node waits until a seed answers. A name conflict or an unreachable address keeps
-    /// it waiting, so you may want a timeout. [`Info::unreached`] has the reason. The call also
-    /// waits while the node waits on loopback for an address, and while the cluster rejects a node
-    /// that has joined before. Cancel safe.
-    ///
-    /// [`Info::unreached`]: crate::diagnostics::Info::unreached
+    /// it waiting too, so prefer [`joined_within`](Self::joined_within), which names the cause. The
+    /// call also waits while the node waits on loopback for an address, and while the cluster
+    /// rejects a node that has joined before. Cancel safe.
     ///
     /// # Errors
     /// The node has stopped.
@@ -29,6 +32,25 @@ impl Node {
         ready.wait_for(|is_ready| *is_ready).await.map_err(|_| Stopped)?;
         // A node whose runtime has ended leaves the last value behind.
         if self.commands.is_closed() { Err(Stopped) } else { Ok(()) }
+    }
+
+    /// Like [`joined`](Self::joined), with a time limit. Allow more than ten seconds, which the
+    /// first seed of a cluster waits for the others.
+    ///
+    /// # Errors
+    /// The node has stopped, or the time is over. The error then names the cause, such as a wrong
+    /// key, and the node goes on trying.
+    pub async fn joined_within(&self, limit: Duration) -> Result<(), NotJoined> {
+        let Some(deadline) = Instant::now().checked_add(limit) else {
+            return Ok(self.joined().await?);
+        };
+        tokio::select! {
+            biased;
+            joined = self.joined() => return Ok(joined?),
+            () = sleep_until(&self.context, deadline) => {}
+        }
+        let info = self.info().await?;
+        if info.ready { Ok(()) } else { Err(NotJoined::TimedOut { limit, why: obstacle(&info) }) }
     }
 
     /// Joins through `addresses`, each a [`Seed`](crate::Seed). Returns as soon as one of them has
@@ -105,5 +127,32 @@ impl Node {
     /// As [`force_leave`](Self::force_leave).
     pub async fn prune(&self, name: impl Into<String>) -> Result<MemberState, ForceLeaveError> {
         self.force_leave(name, true).await
+    }
+}
+
+/// Returns why a join is not complete.
+fn obstacle(info: &Info) -> String {
+    const NAMED_SEEDS: usize = 8;
+    if info.leaving {
+        "the node is leaving".to_owned()
+    } else if let Some(CertificateProblem::Rejected(why)) = &info.certificate_problem {
+        why.clone()
+    } else if let Some(awaited) = &info.awaited_address {
+        format!("the node waits for {awaited}")
+    } else if let Some(unreached) = &info.unreached {
+        unreached.to_string()
+    } else if !info.unanswered_seeds.is_empty() {
+        let seeds = info.unanswered_seeds.iter().take(NAMED_SEEDS).map(ToString::to_string);
+        let seeds = Vec::from_iter(seeds).join("; ");
+        match info.unanswered_seeds.len().saturating_sub(NAMED_SEEDS) {
+            0 => seeds,
+            more => format!("{seeds}; {more} more seeds have not answered"),
+        }
+    } else if !info.joined {
+        "no seed has answered yet".to_owned()
+    } else if info.members_missing.count > 0 && info.counts.alive + info.counts.suspect <= 1 {
+        format!("no member from before the restart has answered yet: {}", info.members_missing)
+    } else {
+        "no member has confirmed yet that it reaches this node".to_owned()
     }
 }

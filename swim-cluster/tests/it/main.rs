@@ -10,5 +10,6 @@ mod joining;
 #[cfg(feature = "kv")]
 mod kv;
 mod membership;
+mod ownership;
 mod support;
 mod transport;

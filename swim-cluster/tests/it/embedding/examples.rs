@@ -6,7 +6,7 @@
 mod balance;
 #[expect(dead_code, reason = "its `main`")]
 #[path = "../../../examples/cache.rs"]
-mod cache;
+pub(crate) mod cache;
 #[cfg(feature = "conformance")]
 #[expect(dead_code, reason = "its `main`")]
 #[path = "../../../examples/http_upgrade.rs"]

@@ -3,7 +3,7 @@
 mod borrowed_watches;
 mod cancellation;
 mod equal_seeds;
-mod examples;
+pub(crate) mod examples;
 mod handles;
 mod own_thread;
 mod panics;

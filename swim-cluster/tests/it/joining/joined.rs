@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::membership::state::{start_first, until as until_saved, unused_dir};
 use crate::support::{addr, alive, builder, spawn};
-use swim_cluster::{Node, SpawnError, Stopped};
+use swim_cluster::{Node, NotJoined, SpawnError, Stopped};
 use swim_transport::Network;
 use tokio::time::{Instant, timeout};
 
@@ -114,5 +114,48 @@ async fn invalid_seed_is_rejected_before_binding() {
     }
     for valid in ["localhost:7946", "srv:swim.example.com", "mdns:lab"] {
         join(valid).await.unwrap().abort().await;
+    }
+}
+
+const LIMIT: Duration = Duration::from_secs(15);
+
+#[tokio::test(start_paused = true)]
+async fn join_with_a_limit_names_the_silent_seed() {
+    let (network, started) = (Network::new(), Instant::now());
+    let second = spawn(&network, 2).await;
+    let error = second.joined_within(LIMIT).await.unwrap_err().to_string();
+    assert!(error.starts_with("the node has not joined within 15s: 10.0.0.1:7946: "), "{error}");
+    assert_eq!(started.elapsed(), LIMIT);
+    let _first = spawn(&network, 1).await;
+    assert_eq!(second.joined_within(Duration::MAX).await, Ok(()));
+    assert_eq!(second.joined_within(Duration::ZERO).await, Ok(()));
+    second.abort().await;
+    assert_eq!(second.joined_within(LIMIT).await, Err(NotJoined::Stopped(Stopped)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn join_with_a_limit_names_the_name_conflict() {
+    let network = Network::new();
+    let (first, _second) = (spawn(&network, 1).await, spawn(&network, 2).await);
+    alive(&first, 2).await;
+    let third = builder(&network, 3).name("n2").spawn().await.unwrap();
+    let error = third.joined_within(LIMIT).await.unwrap_err().to_string();
+    assert!(error.contains("change one of the names"), "{error}");
+}
+
+#[cfg(feature = "seal")]
+#[tokio::test(start_paused = true)]
+async fn join_with_a_limit_names_the_wrong_key() {
+    use swim_cluster::keys::{Keyring, Mode};
+
+    let network = Network::new();
+    let key = || Keyring::new(crate::support::encryption::new_key());
+    let _first = builder(&network, 1).seal(key(), Mode::Require).spawn().await.unwrap();
+    // The second node is a seed itself, and the third is none.
+    for number in [2, 3] {
+        let node = builder(&network, number).join([1, 2].map(|it| addr(it).to_string()));
+        let node = node.seal(key(), Mode::Require).spawn().await.unwrap();
+        let error = node.joined_within(LIMIT).await.unwrap_err().to_string();
+        assert!(error.contains("key"), "{error}");
     }
 }
