@@ -141,6 +141,9 @@ fn obstacle(info: &Info) -> String {
         format!("the node waits for {awaited}")
     } else if let Some(unreached) = &info.unreached {
         unreached.to_string()
+    } else if info.unreadable_by.count > 0 {
+        let names = &info.unreadable_by;
+        format!("former members cannot read this node's packets ({names}): check its key")
     } else if !info.unanswered_seeds.is_empty() {
         let seeds = info.unanswered_seeds.iter().take(NAMED_SEEDS).map(ToString::to_string);
         let seeds = Vec::from_iter(seeds).join("; ");

@@ -50,6 +50,8 @@ async fn wrong_key_is_unready_until_members_stop() {
     let first = hosts.start(1, &Keyring::new(new_key())).await;
     assert!(!is_ready_within(&first, 10 * MINUTE).await);
     assert_eq!(first.info().await.unwrap().unreadable_by.names, ["n2", "n3"]);
+    let error = first.joined_within(MINUTE).await.unwrap_err().to_string();
+    assert!(error.ends_with("(n2, n3): check its key"), "{error}");
     for node in others {
         node.abort().await;
     }
