@@ -14,3 +14,4 @@ mod seeds;
 mod several_addresses;
 mod silent_seeds;
 mod under_way;
+mod unknown_key;

@@ -131,6 +131,10 @@ pub struct InfoBody {
     /// Why this agent may reach only a part of its cluster, and the way out; or null. Answers are
     /// marked as stale meanwhile.
     pub doubt: Option<String>,
+    /// A host that has tried to join with an unknown key in the last five minutes, if this agent
+    /// has never had another member; or null.
+    #[serde(default)]
+    pub unknown_key_sender: Option<String>,
     /// Network coordinate: position, height (delay of the agent's own link) and relative error,
     /// which starts at 1.5. null if coordinates are disabled.
     pub coordinate: Option<CoordinateBody>,
@@ -382,6 +386,7 @@ pub(crate) async fn info(
         unanswered_seeds: info.unanswered_seeds.into_iter().map(UnansweredBody::from).collect(),
         silent_seeds: info.silent_seeds.filter(|it| it.is_new).map_or_else(Vec::new, |it| it.seeds),
         doubt,
+        unknown_key_sender: info.unknown_key_sender.map(|ip| ip.to_string()),
         coordinate: info.coordinate.map(coordinate_body),
         view_hash: format!("{:016x}", info.view_hash),
         convergence: ConvergenceBody {

@@ -168,6 +168,13 @@ fn add_warnings(info: &InfoBody, affected: &Affected, problems: &mut Vec<Problem
         let note = format!("answers are marked as stale, because {why}");
         problems.push(warning("this agent may reach only a part of its cluster", note));
     }
+    if let Some(sender) = info.unknown_key_sender.as_ref().filter(|_| info.ready) {
+        let note = format!(
+            "if this host belongs to the cluster of {sender}, run `swim invite` there, give its \
+             line to `swim init --invitation - --replace` here, and restart this agent"
+        );
+        problems.push(warning("this agent has met no member, and a host has another key", note));
+    }
     if info.members.suspect > 0 {
         let text = format!("{} suspect", members(info.members.suspect));
         problems.push(warning(text, "").of_members(&affected.suspect_members));
@@ -300,6 +307,14 @@ mod tests {
         let info = InfoBody { doubt, silent_seeds, ..cluster(0, 0, 0) };
         let expected = (Warning, "this agent has met no member, and other seeds are silent");
         assert_problems(&info, &[expected]);
+    }
+
+    #[test]
+    fn unknown_key_warns_of_a_second_cluster() {
+        let info = InfoBody { unknown_key_sender: Some("10.0.0.2".to_owned()), ..cluster(0, 0, 0) };
+        let text = "this agent has met no member, and a host has another key";
+        assert_problems(&info, &[(Warning, text)]);
+        assert!(find(&info)[0].note.contains("10.0.0.2, run `swim invite` there"));
     }
 
     #[test]

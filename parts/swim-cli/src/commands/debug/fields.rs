@@ -14,7 +14,7 @@ pub(super) const INFO: &str = "name address address_reason bind_address http_add
     members.* members_held max_members allow updates_waiting events_waiting queries_open \
     streams_open join_attempts unanswered_seeds.* silent_seeds view_hash convergence.* standstill.* \
     last_shortage.* members_missing.* members_awaited.* members_stale.* data_dir_problems \
-    unbound_addresses doubt starved_ms kv_lag_ms services.*";
+    unbound_addresses doubt starved_ms kv_lag_ms services.* unknown_key_sender";
 pub(super) const PROBLEM: &str = "severity text";
 /// The agent has a list of its own for these.
 pub(super) const SETTINGS: &str = "*";

@@ -247,6 +247,11 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("unanswered seeds", "unanswered_seeds", list_or(&seeds, "; ", "none")),
         ("silent seeds", "silent_seeds", list_or(&info.silent_seeds, ", ", "none")),
         ("doubt", "doubt", output::printable(info.doubt.as_deref().unwrap_or("none")).into_owned()),
+        (
+            "unknown key from",
+            "unknown_key_sender",
+            output::printable(info.unknown_key_sender.as_deref().unwrap_or("none")).into_owned(),
+        ),
         ("coordinate", "coordinate", info.coordinate.as_ref().map_or("off".to_owned(), coordinate)),
         ("view hash", "view_hash", info.view_hash.clone()),
         (

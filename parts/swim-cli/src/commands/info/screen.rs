@@ -75,6 +75,7 @@ fn groups(info: &InfoBody, tls_mode: Option<&str>, left_out: &[&str]) -> [String
         ("unanswered seeds", !info.unanswered_seeds.is_empty()),
         ("silent seeds", !info.silent_seeds.is_empty()),
         ("doubt", info.doubt.is_some()),
+        ("unknown key from", info.unknown_key_sender.is_some()),
         ("members", true),
         ("members awaited", info.members_awaited.count > 0),
         ("members missing", info.members_missing.count > 0),
@@ -265,6 +266,7 @@ mod tests {
                 "false_positive_rate": 0.5},
             "accusations": many_accusations(), "restricted": true, "failing_handlers": ["a"],
             "token_problems": ["why"], "unknown_user": "why",
+            "unknown_key_sender": "10.0.0.2",
         }));
         #[cfg(feature = "catalog")]
         let info = {
