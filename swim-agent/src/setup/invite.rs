@@ -16,9 +16,9 @@ use crate::setup::invitation::{self, Invitation};
 use crate::setup::running_agent;
 
 const NOTES: &str = "The invitation contains the cluster's key, so keep it secret. Its seeds are \
-    those of `join`, this host, and three other live members. Without a running agent, they are \
-    those of `join`, or else this host. By default, the command reads the files of `swim init`. \
-    The flags and variables of `swim agent` apply too.";
+    this host, three other live members, and the names and first eight addresses of `join`. \
+    Without a running agent, they are those of `join`, or else this host. By default, the command \
+    reads the files of `swim init`. The flags and variables of `swim agent` apply too.";
 
 /// Number of live members that an invitation names besides this host.
 const OTHER_MEMBERS: usize = 3;
