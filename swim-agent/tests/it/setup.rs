@@ -2,6 +2,8 @@
 //!
 //! A test without `--dir` needs its own mounts, because root would write to `/etc/swim`.
 
+#[cfg(target_os = "linux")]
+mod life;
 #[cfg(unix)]
 mod paste;
 mod seeds;
