@@ -98,6 +98,7 @@ pub(crate) struct NewFile {
 
 impl NewFile {
     /// Writes and syncs the contents.
+    #[cfg(feature = "seal")]
     pub(crate) fn write(target: &Path, bytes: &[u8], readers: Readers) -> io::Result<Self> {
         Self::write_with(target, readers, |file| file.write_all(bytes))
     }
