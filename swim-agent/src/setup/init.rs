@@ -14,7 +14,7 @@ use swim_cli::output::{self, printable, secrets};
 use swim_cluster::internal::file::{self, Readers};
 use swim_cluster::keys::{Algorithm, Key, Keyring, Keys, Zeroizing};
 
-use crate::settings::{Bind, Declared, Flags, values};
+use crate::settings::{Bind, Declared, values};
 use crate::setup::config_file::{self, Author, line};
 use crate::setup::folders::{self, Folders, cannot_write};
 use crate::setup::invitation::{self, Invitation};
@@ -86,7 +86,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let new_keys = match (&invitation, &old_keys) {
         (Some(_), Some(_)) if !args.replace => None,
         (Some(invitation), old) => {
-            keyring::invited_keys(invitation, old.as_ref(), &keyring, &config)?
+            keyring::invited_keys(invitation, old.as_ref(), &keyring, &folders)?
         }
         (None, None) => {
             let key = Key::generate(Algorithm::default()).map_err(cannot("generate a key"))?;
@@ -281,9 +281,7 @@ impl Request<'_> {
 
     /// Returns whether an agent runs with the existing files, and knows another member.
     fn runs_with_members(&self) -> bool {
-        let mut flags = Flags::default();
-        flags.set_all("config", self.folders.all_config().map(Into::into).collect());
-        running_agent::find(&flags).is_ok_and(|agent| agent.is_some_and(|it| it.members.len() > 1))
+        running_agent::of(self.folders).is_some_and(|it| it.members.len() > 1)
     }
 
     /// Warns of the parts of the invitation that are not used. They may be older or newer than the

@@ -12,19 +12,31 @@ use swim_cluster::keys::Keyring;
 use crate::settings::Declared;
 use crate::setup::folders::{self, Folders, cannot_write};
 use crate::setup::invitation::Invitation;
+use crate::setup::running_agent;
 
 /// Returns the keys that replace the `held` ones at `path`, or `None` if those stay.
 pub(super) fn invited_keys(
     invitation: &Invitation,
     held: Option<&Keyring>,
     path: &Path,
-    config: &Path,
+    folders: &Folders,
 ) -> Result<Option<Keyring>, Failure> {
     // The keys of another cluster are not newer. A host may move there, and come back.
-    let cluster = Declared::read(&[config.to_owned()]).ok().and_then(|it| it.cluster);
+    let cluster = Declared::read(&[folders.config()]).ok().and_then(|it| it.cluster);
     let is_moving = cluster.is_some_and(|it| it != invitation.cluster);
     let history = if is_moving { KeyHistory::default() } else { read_history(path)? };
     if let Some(keys) = merge(&invitation.keys, held, &history) {
+        // The history lacks the keys from before this host's time in the cluster.
+        let primary = keys.primary().id();
+        let is_unknown_change =
+            held.is_some_and(|it| it.primary().id() != primary) && !history.contains(primary);
+        if is_unknown_change && !is_moving && runs_with_seeds(folders, invitation) {
+            return Err(Failure::Usage(format!(
+                "this host is a member of the invitation's cluster already, so the key {primary} \
+                 may be older than a rotation: get a new invitation with `swim invite`, or stop \
+                 the agent to take that key"
+            )));
+        }
         return Ok(held.is_none_or(|it| it.to_text() != keys.to_text()).then_some(keys));
     }
     let why = format!(
@@ -38,6 +50,15 @@ pub(super) fn invited_keys(
     }
     print_stderr(&format!("warning: the keyring stays, because {why}"));
     Ok(None)
+}
+
+/// Returns whether this host's agent exchanges packets with all seeds of an invitation. One seed
+/// would not do, because it may have missed the same rotation as this host.
+fn runs_with_seeds(folders: &Folders, invitation: &Invitation) -> bool {
+    let Some(agent) = running_agent::of(folders) else { return false };
+    let alive = Vec::from_iter(agent.members.iter().filter(|it| it.state == "alive"));
+    let is_alive = |seed: &String| alive.iter().any(|it| it.address == *seed);
+    alive.len() > 1 && invitation.seeds.iter().all(is_alive)
 }
 
 /// Returns the keys of a host that accepts the `invited` ones, or `None` if those are outdated.

@@ -10,6 +10,14 @@ use swim_cli::output::failure::Failure;
 use swim_cluster::internal::DEFAULT_PORT;
 
 use crate::settings::{self, Bind, Flags, Scope, Settings};
+use crate::setup::folders::Folders;
+
+/// Returns the view of the agent that runs with the files of `swim init`, if it answers.
+pub(super) fn of(folders: &Folders) -> Option<AgentView> {
+    let mut flags = Flags::default();
+    flags.set_all("config", folders.all_config().map(Into::into).collect());
+    find(&flags).ok().flatten()
+}
 
 /// Returns the view of the agent, or `None` if no agent runs.
 ///

@@ -61,6 +61,26 @@ fn running_agent_adds_live_members() {
 }
 
 #[test]
+fn running_member_takes_no_unknown_key() {
+    let (first, late) = (Host::first("late-first", free_port()), Host::new("late"));
+    let old = file("late-old", &first.invitation());
+    std::fs::write(first.0.join("keyring"), succeeded(&run(&["keygen"]))).unwrap();
+    succeeded(&late.accept(&first.invitation(), &[&bind(0)]));
+    let (mut a, b) = (first.start("a"), late.start("b"));
+    b.until_states("a:alive b:alive");
+    let mut replace = late.command(&["--invitation", &old, "--replace"]);
+    replace.env("SWIM_HTTP_ADDR", b.http.to_string());
+    assert_fails(&late.unchanged(|_| replace.output().unwrap()), 2, "older than a rotation");
+
+    // Without the seed, the key may be one that this host has missed.
+    a.ok(&["leave"]);
+    a.process.wait();
+    b.until_states("a:left b:alive");
+    succeeded(&replace.output().unwrap());
+    assert_ne!(late.read("keyring"), first.read("keyring"));
+}
+
+#[test]
 fn invite_asks_the_configured_api_with_its_token() {
     let (port, host) = (free_port(), Host::new("token"));
     succeeded(&host.init(&["--cluster=prod", "--join=127.0.0.1:1", &bind(port)]));
