@@ -67,8 +67,8 @@ pub struct EntriesBody {
     pub entries: Vec<EntryBody>,
     /// The number of entries without `limit`.
     pub total: usize,
-    /// Whether the agent may reach only a part of its cluster, so that the keys of other members may
-    /// be old or missing. `GET /v1/info` has the cause.
+    /// Whether the agent may reach only a part of its cluster, so that the keys of other members
+    /// may be old or missing. `GET /v1/info` has the cause.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
     /// The selected members whose latest keys do not arrive. Their entries are old or missing.

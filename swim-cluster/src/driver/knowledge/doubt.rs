@@ -9,7 +9,7 @@ use std::time::Instant;
 use swim_kv::internal::{Doubt as PeerDoubt, Standing};
 
 use super::Knowledge;
-use super::losses::Names;
+use super::losses::NameSet;
 
 /// The gravest reason why a node's view may be partial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub struct Doubt {
     /// When the view was last complete, or the start of the node. A new cause keeps this time.
     pub since: Instant,
     /// The members that a loss has taken, whatever the cause is.
-    pub lost: Arc<Names>,
+    pub lost: Arc<NameSet>,
     /// Whether some of them are back, and their keys may still be on the way.
     pub is_returning: bool,
     /// The doubt that the node has taken over from a peer, whatever the cause is.
@@ -58,14 +58,14 @@ impl Doubt {
 
 /// All that the doubt depends on.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Facts<'a> {
+pub(super) struct DoubtFacts<'a> {
     pub(super) knowledge: Knowledge,
     pub(super) has_peers: bool,
     /// Whether members that were live before the restart have not been seen since.
     pub(super) has_unseen: bool,
     pub(super) has_silent_seeds: bool,
     pub(super) is_disputed: bool,
-    pub(super) lost: &'a Arc<Names>,
+    pub(super) lost: &'a Arc<NameSet>,
     pub(super) is_returning: bool,
     pub(super) peer: Option<&'a PeerDoubt>,
 }
@@ -73,7 +73,7 @@ pub(super) struct Facts<'a> {
 /// Returns the doubt that follows on `before`, or `None` if anything that the node lacks is gone.
 #[inline]
 pub(super) fn assess(
-    facts: &Facts<'_>,
+    facts: &DoubtFacts<'_>,
     before: Option<&Doubt>,
     now: impl FnOnce() -> Instant,
 ) -> Option<Doubt> {
@@ -118,8 +118,8 @@ mod tests {
 
     use super::*;
 
-    fn complete(lost: &Arc<Names>) -> Facts<'_> {
-        Facts {
+    fn complete(lost: &Arc<NameSet>) -> DoubtFacts<'_> {
+        DoubtFacts {
             knowledge: Knowledge::Complete,
             has_peers: true,
             has_unseen: false,
@@ -131,7 +131,7 @@ mod tests {
         }
     }
 
-    fn two_members() -> Arc<Names> {
+    fn two_members() -> Arc<NameSet> {
         Arc::new(["b", "c"].map(Arc::from).into())
     }
 
@@ -141,19 +141,19 @@ mod tests {
         let (nobody, lost) = (Arc::default(), two_members());
         let peer = PeerDoubt { origin: "p".into(), standing: Stale };
         let sure = complete(&nobody);
-        let shared = Facts { peer: Some(&peer), ..sure };
-        let minority = Facts { lost: &lost, is_disputed: true, ..shared };
-        let row = |knowledge, facts| Facts { knowledge, ..facts };
+        let shared = DoubtFacts { peer: Some(&peer), ..sure };
+        let minority = DoubtFacts { lost: &lost, is_disputed: true, ..shared };
+        let row = |knowledge, facts| DoubtFacts { knowledge, ..facts };
         for (facts, cause, claimed) in [
             (sure, None, Complete),
-            (Facts { has_unseen: true, ..sure }, None, Complete),
+            (DoubtFacts { has_unseen: true, ..sure }, None, Complete),
             (shared, Some(Peer), Complete),
-            (Facts { is_disputed: true, ..shared }, Some(Disputed), Stale),
+            (DoubtFacts { is_disputed: true, ..shared }, Some(Disputed), Stale),
             (minority, Some(Loss), Stale),
-            (Facts { has_silent_seeds: true, ..sure }, Some(SilentSeeds), Stale),
+            (DoubtFacts { has_silent_seeds: true, ..sure }, Some(SilentSeeds), Stale),
             (row(Knowledge::Isolated, minority), Some(Isolated), Stale),
             (row(Knowledge::Alone, minority), Some(LastSurvivor), Stale),
-            (row(Knowledge::Alone, Facts { has_unseen: true, ..sure }), Some(Alone), Stale),
+            (row(Knowledge::Alone, DoubtFacts { has_unseen: true, ..sure }), Some(Alone), Stale),
             (row(Knowledge::Awaiting, minority), Some(Awaiting), Stale),
             (row(Knowledge::Unjoined, shared), Some(Awaiting), New),
             (row(Knowledge::Fetching, sure), Some(Fetching), New),
@@ -179,7 +179,7 @@ mod tests {
     fn lone_node_stays_alone_until_the_keys_arrive() {
         let (nobody, before) = (Arc::default(), Doubt::new(Cause::Alone, Instant::now()));
         for (has_peers, expected) in [(true, Cause::Alone), (false, Cause::LastSurvivor)] {
-            let facts = Facts { knowledge: Knowledge::Alone, has_peers, ..complete(&nobody) };
+            let facts = DoubtFacts { knowledge: Knowledge::Alone, has_peers, ..complete(&nobody) };
             assert_eq!(assess(&facts, Some(&before), Instant::now).unwrap().cause, expected);
         }
     }

@@ -22,13 +22,13 @@ const RESTART_TIME: Duration = Duration::from_secs(60);
 /// Time for the keys of the members that have returned.
 const RETURN_TIME: Duration = Duration::from_secs(3);
 
-pub(super) type Names = BTreeSet<Arc<str>>;
+pub(super) type NameSet = BTreeSet<Arc<str>>;
 /// All members that the node lists or remembers, with the node itself.
-pub(super) type Roster = BTreeMap<Arc<str>, State>;
+pub(super) type Roster = BTreeMap<Arc<str>, Presence>;
 
 /// The state of a member, and its age.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum Presence {
     Live,
     /// It was live at the stop. The age is that of its last join.
     Awaited(Duration),
@@ -38,7 +38,7 @@ pub(super) enum State {
     Gone(Duration),
 }
 
-impl State {
+impl Presence {
     /// Returns for how long a member that may still run has been absent.
     fn absence(self) -> Option<Duration> {
         match self {
@@ -80,16 +80,16 @@ struct Loss {
     /// The number of alive members with which the cluster is whole again.
     whole_size: usize,
     /// The members from before the loss. All others are newcomers.
-    former: Names,
+    former: NameSet,
     /// Those of them that the loss has taken, and that have been absent ever since.
-    lost: Names,
+    lost: NameSet,
 }
 
 impl Loss {
     /// Returns true if half of the members are lost or suspected, and have not been replaced.
     fn is_grave(&self, suspects: usize, alive: usize, roster: &Roster) -> bool {
-        let is_new = |(name, state): &(&Arc<str>, &State)| {
-            **state == State::Live && !self.former.contains(*name)
+        let is_new = |(name, state): &(&Arc<str>, &Presence)| {
+            **state == Presence::Live && !self.former.contains(*name)
         };
         let absent = self.lost.len() + suspects;
         !self.lost.is_empty()
@@ -141,35 +141,45 @@ impl OpenLoss {
 
     fn find_members(&mut self, counts: Counts, roster: &Roster, now: Instant) {
         let (loss, max_age) = (&mut self.loss, now - self.noticed + self.lead);
-        let has_died = |state| matches!(state, State::Dead(age) if age <= max_age);
+        let has_died = |state| matches!(state, Presence::Dead(age) if age <= max_age);
         if loss.former.is_empty() {
-            loss.former = names(roster, |state| state == State::Live || has_died(state));
+            loss.former = names(roster, |state| state == Presence::Live || has_died(state));
         }
-        loss.lost = names(roster, |state| has_died(state) || matches!(state, State::Missing(_)));
+        loss.lost = names(roster, |state| has_died(state) || matches!(state, Presence::Missing(_)));
         loss.lost.retain(|name| loss.former.contains(name));
         // Suspects count, or the answers would be short between the first death and the last.
         self.is_grave = loss.is_grave(counts.suspect, counts.alive, roster);
     }
 }
 
-fn names(roster: &Roster, has: impl Fn(State) -> bool) -> Names {
+fn names(roster: &Roster, has: impl Fn(Presence) -> bool) -> NameSet {
     roster.iter().filter(|(_, state)| has(**state)).map(|(name, _)| Arc::clone(name)).collect()
 }
 
-/// Returns the losses from before a restart, the latest first.
+/// Returns the losses from before a restart that may be grave, the latest first.
 fn stored_losses(roster: &Roster) -> impl Iterator<Item = Loss> {
     let mut ages = Vec::from_iter(roster.values().filter_map(|state| state.absence()));
     ages.sort_unstable();
-    ages.dedup_by(|older, latest| *older <= *latest + STORED_SPREAD);
-    ages.into_iter().map(|latest| {
+    let mut groups: Vec<(Duration, usize)> = Vec::new();
+    for age in ages {
+        match groups.last_mut() {
+            Some((latest, count)) if age <= *latest + STORED_SPREAD => *count += 1,
+            _ => groups.push((age, 1)),
+        }
+    }
+    // Each remaining group takes O(n), and a large cluster remembers many single deaths.
+    let awaited = roster.values().filter(|state| matches!(state, Presence::Awaited(_))).count();
+    groups.retain(|(_, count)| is_half(*count, 1 + awaited + count));
+    groups.into_iter().map(|(latest, _)| {
         let began = latest + STORED_SPREAD;
-        let is_lost = |it: State| it.absence().is_some_and(|age| (latest..=began).contains(&age));
+        let is_lost =
+            |it: Presence| it.absence().is_some_and(|age| (latest..=began).contains(&age));
         // The members that went later may have been the majority then.
         let was_member = |state| match state {
-            State::Live | State::Awaited(_) => true,
-            State::Missing(age) | State::Dead(age) | State::Gone(age) => age <= began,
+            Presence::Live | Presence::Awaited(_) => true,
+            Presence::Missing(age) | Presence::Dead(age) | Presence::Gone(age) => age <= began,
         };
-        let has_joined_since = |state| matches!(state, State::Awaited(age) if age < latest);
+        let has_joined_since = |state| matches!(state, Presence::Awaited(age) if age < latest);
         let size = roster.values().filter(|state| was_member(**state)).count();
         let former = names(roster, |state| was_member(state) && !has_joined_since(state));
         Loss { size, whole_size: size, former, lost: names(roster, is_lost) }
@@ -186,27 +196,27 @@ pub(super) struct Losses {
     /// The losses that have ended, for as long as they are grave.
     ended: Vec<Loss>,
     /// The members of all grave losses.
-    absent: Arc<Names>,
+    absent: Arc<NameSet>,
     /// After a return, the members that were absent before it still count until this time.
     return_end: Option<Instant>,
-    lost: Arc<Names>,
+    lost: Arc<NameSet>,
 }
 
 impl Losses {
     /// Starts with the members that the node has stored, if any.
     pub(super) fn new(counts: Counts, roster: &Roster, now: Instant) -> Self {
-        let former = names(roster, |state| matches!(state, State::Live | State::Awaited(_)));
+        let former = names(roster, |state| matches!(state, Presence::Live | Presence::Awaited(_)));
         let size = former.len();
-        let mut restart = Loss { size, whole_size: size, former, lost: Names::new() };
+        let mut restart = Loss { size, whole_size: size, former, lost: NameSet::new() };
         let mut lead = STORED_SPREAD;
         let last_death = roster.values().filter_map(|state| match state {
-            State::Dead(age) if *age < RESTART_TIME => Some(*age),
+            Presence::Dead(age) if *age < RESTART_TIME => Some(*age),
             _ => None,
         });
         if let Some(last_death) = last_death.min() {
             lead += last_death;
             let recent =
-                |state| matches!(state, State::Dead(age) | State::Gone(age) if age <= lead);
+                |state| matches!(state, Presence::Dead(age) | Presence::Gone(age) if age <= lead);
             restart.former.extend(names(roster, recent));
             restart.size = restart.former.len();
         }
@@ -225,7 +235,7 @@ impl Losses {
     }
 
     /// Returns the lost members. It has none unless a loss has taken half of the cluster.
-    pub(super) fn lost(&self) -> &Arc<Names> {
+    pub(super) fn lost(&self) -> &Arc<NameSet> {
         &self.lost
     }
 
@@ -305,7 +315,7 @@ impl Losses {
     /// `has_grown` is true if a member has joined or returned.
     fn collect_members(&mut self, has_grown: bool, now: Instant) {
         let open = self.open.iter().filter(|it| it.is_grave).map(|it| &it.loss);
-        let absent = Names::from_iter(open.chain(&self.ended).flat_map(|it| &it.lost).cloned());
+        let absent = NameSet::from_iter(open.chain(&self.ended).flat_map(|it| &it.lost).cloned());
         if absent == *self.absent {
             return;
         }

@@ -21,18 +21,18 @@ fn ago(seconds: u32) -> Duration {
 }
 
 fn counts(roster: &Roster, suspect: usize) -> Counts {
-    let count = |has: fn(&State) -> bool| roster.values().filter(|state| has(state)).count();
+    let count = |has: fn(&Presence) -> bool| roster.values().filter(|state| has(state)).count();
     Counts {
-        alive: count(|it| *it == State::Live) - suspect,
+        alive: count(|it| *it == Presence::Live) - suspect,
         suspect,
-        dead: count(|it| matches!(it, State::Dead(_))),
-        missing: count(|it| matches!(it, State::Missing(_))),
+        dead: count(|it| matches!(it, Presence::Dead(_))),
+        missing: count(|it| matches!(it, Presence::Missing(_))),
     }
 }
 
 impl Node {
-    fn restarted(stored: &[(&str, State)]) -> Self {
-        let mut roster = Roster::from([(name('a'), State::Live)]);
+    fn restarted(stored: &[(&str, Presence)]) -> Self {
+        let mut roster = Roster::from([(name('a'), Presence::Live)]);
         for (members, state) in stored {
             roster.extend(members.chars().map(|it| (name(it), *state)));
         }
@@ -55,7 +55,7 @@ impl Node {
     }
 
     /// Gives these members a state, one after another.
-    fn set(&mut self, members: &str, state: State) -> &mut Self {
+    fn set(&mut self, members: &str, state: Presence) -> &mut Self {
         for member in members.chars() {
             self.suspects.retain(|it| it != member);
             self.roster.insert(name(member), state);
@@ -65,15 +65,15 @@ impl Node {
     }
 
     fn join(&mut self, members: &str) -> &mut Self {
-        self.set(members, State::Live)
+        self.set(members, Presence::Live)
     }
 
     fn kill(&mut self, members: &str) -> &mut Self {
-        self.set(members, State::Dead(Duration::ZERO))
+        self.set(members, Presence::Dead(Duration::ZERO))
     }
 
     fn remove(&mut self, members: &str) -> &mut Self {
-        self.set(members, State::Gone(Duration::ZERO))
+        self.set(members, Presence::Gone(Duration::ZERO))
     }
 
     fn suspect(&mut self, members: &str) -> &mut Self {
@@ -88,8 +88,8 @@ impl Node {
 
     fn end_wait(&mut self) -> &mut Self {
         self.wait(10).outlook.awaits_members = false;
-        for state in self.roster.values_mut().filter(|it| matches!(it, State::Awaited(_))) {
-            *state = State::Missing(Duration::ZERO);
+        for state in self.roster.values_mut().filter(|it| matches!(it, Presence::Awaited(_))) {
+            *state = Presence::Missing(Duration::ZERO);
         }
         self.follow().wait(1)
     }
@@ -98,7 +98,7 @@ impl Node {
         for _ in 0..seconds {
             self.now += SECOND;
             for state in self.roster.values_mut() {
-                if let State::Missing(age) | State::Dead(age) | State::Gone(age) = state {
+                if let Presence::Missing(age) | Presence::Dead(age) | Presence::Gone(age) = state {
                     *age += SECOND;
                 }
             }
@@ -204,7 +204,7 @@ fn steady_churn_is_no_loss() {
 
 #[test]
 fn members_that_stay_away_after_restart_are_lost() {
-    let mut node = Node::restarted(&[("bcde", State::Awaited(ago(100)))]);
+    let mut node = Node::restarted(&[("bcde", Presence::Awaited(ago(100)))]);
     assert_eq!(node.join("b").lost(), "");
     assert_eq!(node.end_wait().lost(), "cde");
 }
@@ -212,32 +212,33 @@ fn members_that_stay_away_after_restart_are_lost() {
 #[test]
 fn restart_continues_an_interrupted_loss() {
     for (age, expected) in [(2, "cde"), (3_600, "")] {
-        let stored = [("bc", State::Awaited(ago(9_000))), ("de", State::Dead(ago(age)))];
+        let stored = [("bc", Presence::Awaited(ago(9_000))), ("de", Presence::Dead(ago(age)))];
         assert_eq!(Node::restarted(&stored).join("b").end_wait().lost(), expected, "{age}");
     }
 }
 
 #[test]
 fn stored_losses_are_judged_one_by_one() {
-    let (dead, missing) = (|age| State::Dead(ago(age)), |age| State::Missing(ago(age)));
+    let (dead, missing) = (|age| Presence::Dead(ago(age)), |age| Presence::Missing(ago(age)));
     for (stored, expected) in [
         (&[("cde", dead(100))][..], "cde"),
         (&[("cd", missing(100))], "cd"),
         (&[("c", dead(100)), ("de", dead(103))], "cde"),
         (&[("cde", dead(900)), ("x", dead(100))], "cde"),
-        (&[("cde", dead(100)), ("xy", State::Gone(ago(900)))], "cde"),
-        (&[("cde", dead(9_000)), ("xy", State::Gone(ago(8_000)))], ""),
+        (&[("cde", dead(100)), ("xy", Presence::Gone(ago(900)))], "cde"),
+        (&[("cde", dead(9_000)), ("xy", Presence::Gone(ago(8_000)))], ""),
         (&[("c", dead(100)), ("d", missing(200)), ("e", dead(300))], ""),
     ] {
-        let mut node = Node::restarted(&[stored, &[("b", State::Awaited(ago(10_000)))]].concat());
+        let mut node =
+            Node::restarted(&[stored, &[("b", Presence::Awaited(ago(10_000)))]].concat());
         assert_eq!(node.join("b").end_wait().lost(), expected, "{stored:?}");
     }
 }
 
 #[test]
 fn members_of_earlier_boots_stay_replaced() {
-    for earlier in [State::Missing(ago(10)), State::Dead(ago(20))] {
-        let mut node = Node::restarted(&[("bc", earlier), ("de", State::Awaited(ago(15)))]);
+    for earlier in [Presence::Missing(ago(10)), Presence::Dead(ago(20))] {
+        let mut node = Node::restarted(&[("bc", earlier), ("de", Presence::Awaited(ago(15)))]);
         assert_eq!(node.join("xy").end_wait().lost(), "", "{earlier:?}");
     }
 }
@@ -245,9 +246,9 @@ fn members_of_earlier_boots_stay_replaced() {
 #[test]
 fn replacement_from_before_the_restart_counts() {
     let stored = [
-        ("b", State::Awaited(ago(900))),
-        ("cde", State::Dead(ago(200))),
-        ("x", State::Awaited(ago(100))),
+        ("b", Presence::Awaited(ago(900))),
+        ("cde", Presence::Dead(ago(200))),
+        ("x", Presence::Awaited(ago(100))),
     ];
     let mut node = Node::restarted(&stored);
     assert_eq!(node.join("bxy").end_wait().lost(), "cde");

@@ -1,4 +1,4 @@
-//! Reads from a node what [`Losses`](super::losses::Losses) needs.
+//! Counts and lists the members of a node for [`Losses`](super::losses::Losses).
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -7,7 +7,7 @@ use swim_core::MemberState;
 use swim_node::NodeCore;
 use swim_node::internal::Fate;
 
-use super::losses::{Counts, Outlook, Roster, State};
+use super::losses::{Counts, Outlook, Presence, Roster};
 
 #[inline]
 pub(super) fn counts(core: &NodeCore) -> Counts {
@@ -33,18 +33,18 @@ pub(super) fn roster(core: &NodeCore, now: Instant) -> Roster {
     let unlisted = core.unlisted().map(|(name, fate, since)| {
         let age = now - since;
         let state = match fate {
-            Fate::Awaited => State::Awaited(age),
-            Fate::Missing => State::Missing(age),
-            Fate::Failed => State::Dead(age),
-            Fate::Expired | Fate::Left | Fate::Removed => State::Gone(age),
+            Fate::Awaited => Presence::Awaited(age),
+            Fate::Missing => Presence::Missing(age),
+            Fate::Failed => Presence::Dead(age),
+            Fate::Expired | Fate::Left | Fate::Removed => Presence::Gone(age),
         };
         (Arc::from(name), state)
     });
     let listed = core.members().views().iter().map(|member| {
         let state = match member.state() {
-            MemberState::Dead => State::Dead(member.age()),
-            MemberState::Left => State::Gone(member.age()),
-            _ => State::Live,
+            MemberState::Dead => Presence::Dead(member.age()),
+            MemberState::Left => Presence::Gone(member.age()),
+            _ => Presence::Live,
         };
         (member.shared_name(), state)
     });
