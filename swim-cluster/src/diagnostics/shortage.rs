@@ -49,7 +49,7 @@ impl ShortageLog {
     }
 
     /// Returns the last shortage, if there was one.
-    pub fn last(&self) -> Option<LastShortage> {
+    pub(crate) fn last(&self) -> Option<LastShortage> {
         let (shortage, at) = lock(&self.0).last?;
         Some(LastShortage { shortage, ago: at.elapsed() })
     }
