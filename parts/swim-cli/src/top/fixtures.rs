@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use swim_admin::routes::info::InfoBody;
+use swim_admin::routes::info::affected::Affected;
 use swim_admin::routes::members::MembersBody;
 
 use crate::output::instance::InstanceText;
@@ -31,6 +32,7 @@ pub(crate) fn info(uptime_ms: u64, sent: u64) -> InfoBody {
         "unanswered_seeds": [], "silent_seeds": [], "members_missing": none,
         "members_awaited": none, "members_stale": none, "data_dir_problems": [],
         "unbound_addresses": [], "kv_lag_ms": 0, "accusations": [],
+        "affected": Affected::default(), "failing_handlers": [], "restricted": false,
     });
     info.as_object_mut().unwrap().extend(rest.as_object().unwrap().clone());
     serde_json::from_value(info).unwrap()

@@ -251,6 +251,7 @@ mod tests {
             "queries_open": 0, "streams_open": 0, "unanswered_seeds": [], "silent_seeds": [],
             "members_missing": none, "members_awaited": none, "members_stale": none,
             "data_dir_problems": [], "unbound_addresses": [], "kv_lag_ms": 0, "accusations": [],
+            "affected": Affected::default(), "failing_handlers": [], "restricted": false,
         });
         info.as_object_mut().unwrap().extend(rest.as_object().unwrap().clone());
         serde_json::from_value(info).unwrap()
