@@ -103,6 +103,20 @@ fn restart_on_a_read_only_disk_keeps_keys() {
     assert_eq!(stdout(&output), "code 0\ncode 1\nbefore \n", "{}", stderr(&output));
 }
 
+#[cfg(feature = "catalog")]
+#[test]
+fn read_only_disk_revives_no_failed_service() {
+    let script = r#"service() { "$SWIM" service "$@" > /dev/null; }
+        status() { "$SWIM" services | awk 'NR > 1 { print $5 }'; }
+        restart() { kill -TERM $P; wait $P; mount -o remount,bind,$1 "$D"; start 2> /dev/null; }
+        service add web --port 1 --check-ttl 1h; service pass web
+        restart rw; status
+        restart ro; service fail web; status
+        restart ro; status; kill -KILL $P"#;
+    let Some(output) = run_on_tiny_disk("stored-revoked", script) else { return };
+    assert_eq!(stdout(&output), "passing\ncritical\nstarting\n", "{}", stderr(&output));
+}
+
 #[test]
 fn hanging_file_delays_only_stored_writes() {
     let place = directory("stored-hang");
