@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use swim_cli::output::failure::Failure;
 use swim_cluster::internal::{check_path, host_name};
+use tracing::warn;
 
 use crate::agent::renamed_host;
 use crate::settings::Settings;
@@ -43,9 +44,13 @@ fn find(settings: &Settings) -> Result<Option<DefaultDirectory>, String> {
     let named = state_folder().map(|folder| {
         folder.join("swim").join(file_name(&settings.cluster)).join(file_name(&name))
     });
-    // The user's folder comes first, because earlier releases have stored their data there.
     match (named, unit_directory()) {
+        // The user's folder comes first, because earlier releases have stored their data there.
         (Some(named), Some(_)) if is_usable(&named) => Ok(Some(DefaultDirectory::Named(named))),
+        // A disk that has become read-only must not lead to an empty directory.
+        (Some(named), Some(of_unit)) if has_state(&named) && !has_state(&of_unit) => {
+            Ok(Some(DefaultDirectory::Named(named)))
+        }
         (_, Some(of_unit)) => Ok(Some(DefaultDirectory::OfUnit(of_unit))),
         (Some(named), None) => Ok(Some(DefaultDirectory::Named(named))),
         (None, None) => {
@@ -66,7 +71,18 @@ pub(super) struct Choice {
 /// # Errors
 /// The user has no folder for state, or the former data cannot be moved.
 pub(super) async fn choose(settings: &Settings) -> Result<Choice, Failure> {
-    let path = match find(settings).map_err(Failure::Usage)? {
+    let found = find(settings).map_err(Failure::Usage)?;
+    if let Some(DefaultDirectory::Named(path)) = &found
+        && let Some(of_unit) = unit_directory()
+        && has_state(&of_unit)
+        && !has_state(path)
+    {
+        warn!(
+            "this agent starts with a new data directory in its user's home, although {of_unit:?} \
+             has the state of an agent; to use that directory, set `data_dir`"
+        );
+    }
+    let path = match found {
         Some(DefaultDirectory::Named(path)) if settings.name.is_none() => {
             let keyring = settings.keyring_file.as_ref().and_then(|it| it.0.file());
             let name = host_name().unwrap_or_default();
@@ -88,6 +104,10 @@ pub(crate) fn warning(settings: &Settings) -> Option<String> {
     };
     let why = format!("this user cannot write the default data directory {path:?} ({REMEDY})");
     (!is_usable(&path)).then_some(why)
+}
+
+fn has_state(directory: &Path) -> bool {
+    directory.join("state").exists()
 }
 
 fn is_usable(path: &Path) -> bool {

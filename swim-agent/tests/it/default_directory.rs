@@ -7,7 +7,10 @@ use std::process::Command;
 
 use swim_cluster::internal::host_name;
 
-use crate::common::{Agent, assert_fails, directory, file, run, stderr, succeeded, swim, until};
+use crate::bad_files::on_tiny_disk;
+use crate::common::{
+    Agent, assert_fails, directory, file, run, stderr, stdout, succeeded, swim, until,
+};
 
 /// Returns the command of a user who has this home directory, and has set nothing.
 fn command(home: &Path, args: &[&str]) -> Command {
@@ -113,9 +116,27 @@ fn directory_of_the_unit_replaces_an_unusable_home() {
     for (home, expected) in homes {
         let mut agent = command(home, &["agent", "--name=a", "--allow-plaintext"]);
         agent.env("STATE_DIRECTORY", &variable);
-        assert_eq!(Path::new(&shown(&Agent::of("a", agent))), expected);
+        let agent = Agent::of("a", agent);
+        assert_eq!(Path::new(&shown(&agent)), expected);
         assert!(expected.join("state").exists());
+        if expected == &usual {
+            agent.until_log(&format!("{of_unit:?} has the state of an agent"));
+        }
     }
+}
+
+#[test]
+fn read_only_home_keeps_its_state() {
+    let script = r#"unset SWIM_EPHEMERAL; export XDG_STATE_HOME="$D" STATE_DIRECTORY="$D.unit"
+        for MODE in rw ro; do
+            mount -o remount,bind,$MODE "$D"; : > "$D.out"
+            "$SWIM" agent --name a --allow-plaintext --bind 127.0.0.1:0 --http-addr none \
+                >> "$D.out" & P=$!
+            I=0; until grep -qx up "$D.out" || [ $I = 600 ]; do sleep 0.1; I=$((I + 1)); done
+            sed -n "s|^data_dir: $D||p" "$D.out"; kill -KILL $P; wait $P
+        done"#;
+    let Some(output) = on_tiny_disk(&directory("default-read-only"), script) else { return };
+    assert_eq!(stdout(&output), "/swim/swim/a\n".repeat(2), "{}", stderr(&output));
 }
 
 #[test]
