@@ -54,13 +54,14 @@ pub(crate) struct Owner {
 }
 
 impl Owner {
-    /// Applies a batch, and returns the version that has it.
+    /// Applies a batch, and returns the version that has it. Restored keys need no reserve.
     pub(crate) fn write(
         &mut self,
         cx: &mut Context<'_>,
         store: &mut Store,
         fetcher: &Fetcher,
         batch: &Batch,
+        is_restored: bool,
     ) -> Result<u64, WriteError> {
         let name = cx.name().0.clone();
         let current = store.get(&name).map(|own| (own.stamp, own.snapshot.clone()));
@@ -72,7 +73,11 @@ impl Owner {
         }
         let stamp = Stamp { version: stamp.version + 1, ..stamp };
         let after = before.apply(&changes, stamp.version);
-        let dropped = store.find_room_for_write(cx, fetcher.wanted_sizes(), &before, &changes)?;
+        let dropped = if is_restored {
+            store.find_room(cx, &name, after.size())?
+        } else {
+            store.find_room_for_write(cx, fetcher.wanted_sizes(), &before, &changes)?
+        };
         store.make_room(dropped);
         // The batch does not name the keys that a prefix removes.
         for (key, _) in &changes {

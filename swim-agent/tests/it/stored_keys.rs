@@ -148,6 +148,20 @@ fn keys_arrive_late_if_the_start_hangs() {
     }
 }
 
+#[cfg(feature = "catalog")]
+#[test]
+fn late_keys_may_use_the_whole_limit() {
+    let place = directory("stored-late-limit");
+    start(&place, &[]).ok(&["kv", "set", "large", &"v".repeat(15_000)]);
+    let (file, bytes) = (place.join("kv.state"), fs::read(place.join("kv.state")).unwrap());
+    fs::remove_file(&file).unwrap();
+    make_pipe(&file);
+    let agent = start(&place, &["--kv-member-limit=16KiB", "--kv-total-limit=16KiB"]);
+    agent.ok(&["service", "add", "web", "--port", "1"]);
+    fs::write(&file, bytes).unwrap();
+    until("the key is restored", || agent.get("/v1/kv")["total"] == 2);
+}
+
 #[test]
 fn lower_limit_stops_the_start_and_loses_nothing() {
     let place = directory("stored-limit");

@@ -110,7 +110,7 @@ impl KvSetup {
         }
         let mut batch = Batch::default();
         self.initial_keys.into_iter().for_each(|(key, value)| batch.set(key, value));
-        let written = core.with_extension(now, |kv: &mut Replicator, cx| kv.write(cx, batch));
+        let written = core.with_extension(now, |kv: &mut Replicator, cx| kv.restore(cx, batch));
         let why = "the codec has no frames, or `metadata_limit` leaves no room to announce keys";
         written.ok_or_else(|| refused(why))?.map_err(refused)?;
         Ok(core)

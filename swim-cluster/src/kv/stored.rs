@@ -223,8 +223,10 @@ async fn restore_late(
         sleep(RETRY_PAUSE).await;
     };
     directory.note_success(path);
-    let restored = kv.update(|batch| file.keys().iter().for_each(|(key, it)| batch.set(key, it)));
-    if let Err(error) = restored.await {
+    let mut batch = Batch::default();
+    file.keys().iter().for_each(|(key, value)| batch.set(key, value));
+    let restored = kv.call(|replicator, cx| replicator.restore(cx, batch)).await;
+    if let Ok(Err(error)) = restored {
         tracing::error!("the keys in the data directory are not restored: {error}");
     }
     file
