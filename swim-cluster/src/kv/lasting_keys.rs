@@ -38,10 +38,13 @@ fn live<'a>(view: &'a KvView, member: &str) -> Option<&'a MemberView> {
     view.members.views().get(member).filter(|it| it.state().is_live())
 }
 
-/// Returns true if the `new` keys are all that a process publishes at its start.
+/// Returns true if the `new` keys are all that a process publishes at its start. A new value shows
+/// that too, and must not wait for services that the process may no longer have.
 fn is_complete(new: Option<&Snapshot>, former: Option<&Snapshot>) -> bool {
+    let (Some(new), Some(former)) = (new, former) else { return new.is_some() };
     let has_services = |keys: &Snapshot| keys.prefix(RESERVED).next().is_some();
-    new.is_some_and(|new| has_services(new) || !former.is_some_and(has_services))
+    let has_new_value = || new.iter().any(|(key, value)| former.get(key) != Some(value));
+    has_services(new) || !has_services(former) || has_new_value()
 }
 
 impl LastingKeys {

@@ -80,6 +80,15 @@ async fn services_may_follow_the_stored_keys() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn new_write_waits_for_no_services() {
+    let (mut reader, owner) = Reader::of(&["stored", "swim.service"]).await;
+    let owner = reader.restart(owner, &["stored"]).await;
+    assert_eq!(reader.changes_in(2).await, [""; 0]);
+    owner.kv().set("new", "v").await.unwrap();
+    assert_eq!(reader.changes_in(2).await, ["+new", "-swim.service"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn restart_without_keys_removes_them_later() {
     let (mut reader, owner) = Reader::of(&["ephemeral"]).await;
     let _owner = reader.restart(owner, &[]).await;
