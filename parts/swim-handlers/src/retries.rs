@@ -5,9 +5,9 @@
 //!
 //! Retries wait outside the handler's queue, and enter it one at a time: the next one goes to its
 //! end when the last one has run. So a new item waits for one retry at most, and a steady flow of
-//! new items cannot starve the retries.
+//! new items cannot starve the retries. A parallel handler takes several at a time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,8 +42,8 @@ pub(super) struct Retries {
     /// The number of items with a pause.
     failing: usize,
     schedule: Schedule<Name>,
-    /// The item whose retry is in the queue, or runs.
-    under_way: Option<Name>,
+    /// The items whose retries are in the queue, or run.
+    under_way: BTreeSet<Name>,
 }
 
 /// The end of a command leaves this for its caller to do.
@@ -79,7 +79,7 @@ impl Retries {
     /// Notes the end of a command.
     pub(super) fn finish(&mut self, trigger: &Arc<Trigger>, has_failed: bool) -> Sequel {
         let Some(name) = Name::of(trigger) else { return Sequel::Nothing };
-        self.under_way.take_if(|it| *it == name);
+        self.under_way.remove(&name);
         // A parallel handler may have started for a later state.
         let item = self.items.get_mut(&name).filter(|it| Arc::ptr_eq(&it.latest, trigger));
         let Some(item) = item else { return Sequel::Nothing };
@@ -103,18 +103,20 @@ impl Retries {
         Name::of(trigger).is_some() && !matches!(self.finish(trigger, true), Sequel::Missed)
     }
 
-    pub(super) fn next_due(&self) -> Option<Instant> {
-        if self.under_way.is_some() { None } else { self.schedule.next_due() }
+    /// Returns the time of the next retry, if fewer than `max` are under way.
+    pub(super) fn next_due(&self, max: usize) -> Option<Instant> {
+        if self.under_way.len() >= max { None } else { self.schedule.next_due() }
     }
 
-    /// Returns a state whose pause is over, unless a retry is under way. The caller must queue it.
-    pub(super) fn pop_due(&mut self) -> Option<Arc<Trigger>> {
-        if self.under_way.is_some() {
+    /// Returns a state whose pause is over, if fewer than `max` retries are under way. The caller
+    /// must queue it.
+    pub(super) fn pop_due(&mut self, max: usize) -> Option<Arc<Trigger>> {
+        if self.under_way.len() >= max {
             return None;
         }
         let name = self.schedule.pop_due()?;
         let latest = Arc::clone(&self.items.get(&name)?.latest);
-        self.under_way = Some(name);
+        self.under_way.insert(name);
         Some(latest)
     }
 
@@ -160,13 +162,13 @@ mod tests {
         for seconds in [1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300] {
             let failed = Instant::now();
             run(&mut retries, &trigger, true);
-            assert!(retries.pop_due().is_none() && retries.failing() == 1);
-            sleep_until(retries.next_due().unwrap()).await;
+            assert!(retries.pop_due(1).is_none() && retries.failing() == 1);
+            sleep_until(retries.next_due(1).unwrap()).await;
             assert_eq!(failed.elapsed().as_secs(), seconds);
-            trigger = retries.pop_due().unwrap();
+            trigger = retries.pop_due(1).unwrap();
         }
         run(&mut retries, &trigger, false);
-        assert_eq!((retries.failing(), retries.next_due(), retries.items.len()), (0, None, 0));
+        assert_eq!((retries.failing(), retries.next_due(1), retries.items.len()), (0, None, 0));
     }
 
     #[tokio::test(start_paused = true)]
@@ -176,12 +178,12 @@ mod tests {
         run(&mut retries, &old, true);
         run(&mut retries, &new, true);
         advance(MAX_PAUSE).await;
-        assert!(Arc::ptr_eq(&retries.pop_due().unwrap(), &new) && retries.pop_due().is_none());
+        assert!(Arc::ptr_eq(&retries.pop_due(1).unwrap(), &new) && retries.pop_due(1).is_none());
         // The commands of a parallel handler can end in the other order.
         retries.start(&old);
         run(&mut retries, &new, false);
         retries.finish(&old, true);
-        assert_eq!((retries.failing(), retries.next_due()), (0, None));
+        assert_eq!((retries.failing(), retries.next_due(1)), (0, None));
     }
 
     #[tokio::test(start_paused = true)]
@@ -204,10 +206,10 @@ mod tests {
         }
         advance(MAX_PAUSE).await;
         for expected in &failing {
-            let retry = retries.pop_due().unwrap();
+            let retry = retries.pop_due(1).unwrap();
             assert!(Arc::ptr_eq(&retry, expected));
             run(&mut retries, &instance("new", "passing"), false);
-            assert!(retries.pop_due().is_none() && retries.next_due().is_none());
+            assert!(retries.pop_due(1).is_none() && retries.next_due(1).is_none());
             run(&mut retries, &retry, true);
         }
     }
@@ -218,7 +220,7 @@ mod tests {
         run(&mut retries, &trigger, true);
         for _ in 0..2 {
             advance(MAX_PAUSE).await;
-            let retry = retries.pop_due().unwrap();
+            let retry = retries.pop_due(1).unwrap();
             assert!(retries.postpone(&retry));
         }
     }
@@ -230,6 +232,6 @@ mod tests {
             Trigger::before_start("a".to_owned(), address, MemberState::Alive, BTreeMap::new());
         let mut retries = Retries::default();
         run(&mut retries, &Arc::new(join), true);
-        assert_eq!((retries.failing(), retries.next_due()), (0, None));
+        assert_eq!((retries.failing(), retries.next_due(1)), (0, None));
     }
 }

@@ -57,6 +57,12 @@ impl Runner {
         unmatched
     }
 
+    /// Returns how many retries may be under way. They leave one of the `max_commands` of a
+    /// parallel handler to new items.
+    pub(super) fn max_retries(&self, max_commands: usize) -> usize {
+        if self.handler.is_parallel && max_commands > 1 { max_commands - 1 } else { 1 }
+    }
+
     /// Queues the state of a key or an instance again, unless a later one waits.
     pub(super) fn repeat(&mut self, number: u64, trigger: &Arc<Trigger>) {
         if !self.queue.has_event_like(trigger) {

@@ -146,6 +146,26 @@ fn new_key_waits_for_one_retry_at_most() {
 }
 
 #[test]
+fn parallel_retries_leave_room_for_new_keys() {
+    let place = directory("handler-parallel-retries");
+    // The first runs fail at once, and the retries hang.
+    let command = format!(
+        "echo $SWIM_KV_KEY >> log; [ $(grep -c $SWIM_KV_KEY log) = 2 ] && {{ {}; }}",
+        shell_until("[ -e go ]")
+    );
+    let agent = Agent::start("a", &[&handler("parallel,kv:k", &place, &command)]);
+    let count = || read(&place.join("log")).lines().count();
+    for number in 1..=8 {
+        agent.ok(&["kv", "set", &format!("k{number}"), ""]);
+    }
+    until("seven retries hang", || count() == 8 + 7);
+    agent.ok(&["kv", "set", "k9", ""]);
+    until("the new key runs", || read(&place.join("log")).ends_with("k9\n"));
+    fs::write(place.join("go"), "").unwrap();
+    until("all have had their retry", || count() == 2 * 9);
+}
+
+#[test]
 fn restart_of_a_member_removes_no_stored_key() {
     let place = directory("handler-restarted-owner");
     let config = file("no-leave.toml", "leave_on_stop = false\ntolerate_pause = '10m'\n");

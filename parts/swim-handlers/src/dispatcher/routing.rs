@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::Dispatcher;
 use crate::answer::Answer;
 use crate::filter::Input;
+use crate::queue::max_commands;
 use crate::reaps::Reaps;
 use crate::runner::Runner;
 use crate::trigger::{MemberChange, Trigger};
@@ -91,13 +92,15 @@ impl Dispatcher {
 
     /// Returns the time of the next retry or reap.
     pub(super) fn next_due(&self) -> Option<Instant> {
-        let retries = self.runners.iter().filter_map(|runner| runner.retries.next_due());
+        let max = max_commands(self.surroundings.descriptors, self.runners.len());
+        let retries = self.runners.iter().filter_map(|it| it.retries.next_due(it.max_retries(max)));
         retries.chain(self.reaps.next_due()).min()
     }
 
     pub(super) fn dispatch_due(&mut self) {
+        let max = max_commands(self.surroundings.descriptors, self.runners.len());
         for runner in &mut self.runners {
-            if let Some(trigger) = runner.retries.pop_due() {
+            while let Some(trigger) = runner.retries.pop_due(runner.max_retries(max)) {
                 self.last_number += 1;
                 runner.repeat(self.last_number, &trigger);
             }
