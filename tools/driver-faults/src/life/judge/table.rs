@@ -21,6 +21,9 @@ pub(super) const QUESTION_TIME: Millis = 120 * SECOND;
 pub(super) const NOTICE_TIME: Millis = 30 * SECOND;
 /// An agent looks up its seeds about once a minute.
 pub(super) const SEED_TIME: Millis = 90 * SECOND;
+/// Allowance for the end of a rejection. A lone agent asks its former members once a minute, and
+/// then waits for 10 s more.
+const REJOIN_TIME: Millis = 90 * SECOND;
 
 impl Plan {
     /// The wait of an agent that is in touch with a member.
@@ -50,8 +53,8 @@ pub(super) enum Situation {
     NotJoined,
     /// It is a seed, and has found nobody.
     LoneSeed,
-    /// One of those two: a seed with another key was in reach only at times, a former member has
-    /// run with another key, or a member has no room for it.
+    /// One of those two: a seed with another key was in reach only at times, a former member
+    /// runs with another key, or a member has no room for it.
     MaybeRejected,
     /// It has listed another member since its start.
     Joined,
@@ -82,9 +85,12 @@ impl Agent<'_> {
     }
 
     fn has_former_member_with_other_key(self) -> bool {
+        // An agent that has slept has not asked meanwhile.
+        let has_asked = self.time_awake() > REJOIN_TIME;
+        let since = if has_asked { self.now - REJOIN_TIME } else { self.life.time.start };
         self.others().map(|it| it.life).any(|other| {
             (other.has_wrong_key || self.life.has_wrong_key)
-                && other.time.end > self.life.time.start
+                && other.time.end > since
                 && self.lineage().any(|it| it.has_met(other.member))
         })
     }
