@@ -73,18 +73,17 @@ def read_back(agent: Agent, recorder: Recorder) -> bool:
     """Records the agent's own values, and returns whether it has answered."""
     at = recorder.now()
     try:
-        added = agent.get("/v1/services?name=added", LIMIT)["instances"]
-        unhealthy = agent.get("/v1/services?name=web&healthy=false", LIMIT)["instances"]
-        keys = agent.get("/v1/kv?prefix=op/", LIMIT)["entries"]
+        # An agent that has not joined refuses an unknown service, and the keys of the others.
+        instances = agent.get("/v1/services", LIMIT)["instances"]
+        keys = agent.get(f"/v1/kv?prefix=op/&member={agent.name}", LIMIT)["entries"]
         members = agent.get("/v1/members", LIMIT)["members"]
     except (OSError, Failure):
         return False
-    values = {f"key {it['key']}": it["value"] for it in keys if it["member"] == agent.name}
-    for it in added:
-        if it["member"] == agent.name:
+    values = {f"key {it['key']}": it["value"] for it in keys}
+    for it in (it for it in instances if it["member"] == agent.name):
+        if it["service"] == "added":
             values[f"service {it['id']}"] = it["tags"][0]
-    for it in unhealthy:
-        if it["member"] == agent.name and it["status"] == "maintenance":
+        if it["service"] == "web" and it["status"] == "maintenance":
             values[f"maintenance {it['id']}"] = "on"
     for it in members:
         if it["name"] == agent.name:

@@ -466,6 +466,12 @@ class Events(unittest.TestCase):
         self.assertEqual(kinds(refused, self.B), ["no answer", "wrong event"])
         self.assertEqual(kinds(refused, self.B, down(10, 11)), [])
 
+    def test_only_a_restarted_agent_may_be_unjoined(self) -> None:
+        refused = Event(50, 62, "a", "v1", "refused", "this agent has not joined its cluster")
+        self.assertEqual(kinds(refused, Fault(0, 70, "cut", ["a"])), ["no answer"])
+        self.assertEqual(kinds(refused, Fault(0, 70, "cut", ["a"]), down(5, 6)), [])
+        self.assertEqual(kinds(refused, Fault(0, 70, "cut", ["b", "c"]), down(5, 6)), [])
+
     def test_later_event_has_a_higher_lamport_time(self) -> None:
         for lamport_time, expected in ((6, []), (5, ["wrong event"])):
             later = [Delivery(12.2, it, "b", "v2", lamport_time) for it in "abc"]

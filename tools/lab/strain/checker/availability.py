@@ -5,19 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from lab.strain.checker.facts import SPREAD, Facts
-from lab.strain.checker.spans import Spans
 from lab.strain.checker.violation import Violation
 from lab.strain.history import Answer, Exit, Listing, Request
 
 # The manual asks service managers to wait for so many seconds.
 STOP = 10
-
-
-def _doubtful(facts: Facts, agent: str) -> Spans:
-    """After a start, an agent may lack the services while a fault touches any of their members."""
-    troubled = Spans(span for spans in facts.touched.values() for span in spans)
-    starts = (start for start, _ in facts.down[agent])
-    return Spans((at, end) for at in starts for start, end in troubled if start <= at <= end)
 
 
 def _is_about_lost_member(facts: Facts, answer: Answer | Listing) -> bool:
@@ -33,7 +25,7 @@ def _is_about_lost_member(facts: Facts, answer: Answer | Listing) -> bool:
 
 def check(facts: Facts) -> Iterator[Violation]:
     hindered = {agent: spans.extended(SPREAD) for agent, spans in facts.hindered.items()}
-    doubtful = {agent: _doubtful(facts, agent) for agent in facts.plan.agents}
+    doubtful = {agent: facts.doubtful(agent) for agent in facts.plan.agents}
     for request in facts.history.of(Request):
         agent, time = request.agent, (request.at, request.until)
         if request.error and request.target != "haproxy" and not hindered[agent].overlaps(*time):

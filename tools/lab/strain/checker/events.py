@@ -57,8 +57,8 @@ def _wrong_event(it: Delivery, what: str) -> Violation:
 def _check_arrival(facts: Facts, event: Event, own: list[Delivery]) -> Iterator[Violation]:
     sender, deadline = event.agent, event.until + SPREAD
     if event.outcome != "acknowledged":
-        is_touched = facts.touched[sender].overlaps(event.at, event.until)
-        is_unjoined = is_touched and "has not joined" in event.text
+        may_be_unjoined = facts.doubtful(sender).overlaps(event.at, event.until)
+        is_unjoined = may_be_unjoined and "has not joined" in event.text
         if not _is_hindered(facts, event) and not is_unjoined:
             text = f"{sender} does not send the event {event.payload}: {event.text}"
             yield Violation("no answer", event.at, event.until, sender, sender, text, "event")

@@ -43,6 +43,12 @@ class Facts:
         faults = (it for it in self.faults if it.kind in kinds and agent in it.hosts)
         return Spans((it.at, it.until) for it in faults)
 
+    def doubtful(self, agent: str) -> Spans:
+        """After a start, an agent may lack its cluster while a fault touches any member."""
+        troubled = Spans(span for spans in self.touched.values() for span in spans)
+        starts = (start for start, _ in self.down[agent])
+        return Spans((at, end) for at in starts for start, end in troubled if start <= at <= end)
+
     def is_pause(self, down: Down) -> bool:
         """Whether the agent has stopped in order and without a leave."""
         return down.kind != "crash" and down.agent in self.plan.without_leave
