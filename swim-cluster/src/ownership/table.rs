@@ -115,9 +115,8 @@ impl Table {
         let members = self.view.members();
         let mut moves = self.placement.update(members);
         if self.doubt.take().is_some() {
-            for (id, _) in (0..).zip(&self.slots) {
-                moves.entry(id).or_default();
-            }
+            // Each shard may have moved meanwhile, so the owners from before are outdated.
+            moves = (0..).zip(&self.slots).map(|(id, _)| (id, None)).collect();
         }
         let has_moves = !moves.is_empty();
         let local = members.views().local().name();
@@ -129,7 +128,6 @@ impl Table {
             } else if !slot.is_owned() {
                 // After a start or a doubt, this is the member that has stood in for this node.
                 let stand_in = || members.views().get(others.owner(id.to_be_bytes())?);
-                let before = before.filter(|it| it.name() != local);
                 let previous = before.or_else(|| stand_in().map(Owner::of));
                 let tenure = Tenure { since: Instant::now(), previous, lost: SetOnce::new() };
                 slot.latest = Some(Arc::new(tenure));

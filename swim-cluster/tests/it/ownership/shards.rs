@@ -93,6 +93,41 @@ async fn minority_owns_nothing_until_the_repair() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn gain_after_an_outage_names_the_stand_in() {
+    let mut world = World::settled(7, 4).await;
+    let of_leaver = world.held(7);
+    world.split(2);
+    sleep(30 * SECOND).await;
+    world.drain(7).await;
+    sleep(5 * SECOND).await;
+    world.take_changes();
+    world.network.heal_all();
+    sleep(60 * SECOND).await;
+    world.assert_settled();
+    // The minority saw n07 as the last owner, but others have owned these shards since.
+    let (mut gains, _) = world.take_changes();
+    gains.retain(|it| it.member <= 2 && of_leaver.contains(&it.id));
+    assert!(!gains.is_empty());
+    for gain in gains {
+        assert!(matches!(gain.previous, Some((_, Fate::Running))), "{gain:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_outside_the_group_only_finds_owners() {
+    let mut world = World::empty(Group::of(3).among(|it| it.name != name(1)), 7);
+    for number in 1..=4 {
+        world.start(number).await;
+    }
+    sleep(20 * SECOND).await;
+    world.assert_each_job_runs_once();
+    assert!(world.held(1).is_empty());
+    for id in world.held(2) {
+        assert_eq!(world.members[&1].1.owner(id).unwrap().name(), name(2));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn slow_program_sees_each_break_and_no_stale_gain() {
     let mut world = World::settled(3, 5).await;
     let (_, shards) = world.start_idle(4).await;
