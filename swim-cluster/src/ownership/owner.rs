@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use swim_core::{Incarnation, MemberState};
+use swim_node::internal::first_incarnation;
 use swim_node::{MemberView, Members};
 
 /// One process of a member. After a restart, the same name is an unequal `Owner`, which has none of
@@ -16,7 +17,7 @@ pub struct Owner {
 
 impl Owner {
     pub(super) fn of(member: &MemberView) -> Self {
-        Self { name: member.shared_name(), first_incarnation: member.first_incarnation() }
+        Self { name: member.shared_name(), first_incarnation: first_incarnation(member) }
     }
 
     /// Returns the name of the member, to which you can send a [request](crate::Node::request).

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use swim_core::coordination::{Ring, RingMember};
+use swim_core::internal::owner_with_cost;
 use swim_node::Members;
 
 use super::owner::Owner;
@@ -42,12 +43,12 @@ impl Placement {
             let key = id.to_be_bytes();
             let winner = match &*current {
                 Some((cost, owner)) if !removed.contains(owner) => {
-                    match added.owner_with_cost(key) {
+                    match owner_with_cost(&added, &key) {
                         Some(rival) if rival < (*cost, owner.name()) => Some(rival),
                         _ => continue,
                     }
                 }
-                _ => ring.owner_with_cost(key),
+                _ => owner_with_cost(&ring, &key),
             };
             let next = winner.and_then(|(cost, name)| Some((cost, process(name)?)));
             let before = std::mem::replace(current, next).map(|(_, owner)| owner);

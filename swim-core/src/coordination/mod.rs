@@ -48,7 +48,7 @@
 
 mod leader;
 mod quorum;
-mod ring;
+pub(crate) mod ring;
 
 pub use leader::leader;
 pub use quorum::Side;
