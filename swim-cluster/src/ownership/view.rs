@@ -58,10 +58,12 @@ impl GroupView {
         // Read before the members, which the node publishes first.
         self.has_joined = self.has_joined || *self.ready.borrow();
         let has_changed = self.members.refresh();
+        // Read before the cause of a stop, because a stop also ends the validity.
+        let is_outdated = self.members().valid_for().is_none();
         if self.node.stop_cause.get().is_some() || self.ready.has_changed().is_err() {
             return Err(Lost::Stopped);
         }
-        if (has_changed && self.note_step_back()) || self.members().valid_for().is_none() {
+        if (has_changed && self.note_step_back()) || is_outdated {
             return Err(Lost::Absent);
         }
         if !self.has_joined || !self.has_quorum() {

@@ -172,6 +172,19 @@ async fn dropped_shard_returns_after_a_second() {
     assert_eq!(shards.gained().await.unwrap_err(), Stopped);
 }
 
+#[tokio::test]
+async fn stop_during_a_check_is_no_absence() {
+    for _ in 0..100 {
+        let node = builder(&Network::new(), 1).spawn_on_thread().await.unwrap();
+        let shards = node.shards(1, Group::of(1));
+        let shard = shards.gained().await.unwrap();
+        let checks = std::thread::spawn(move || while shards.holds(0) {});
+        drop(node);
+        assert_eq!(shard.lost().await, Lost::Stopped);
+        checks.join().unwrap();
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn groups_of_one_node_are_independent() {
     let nodes = cluster(&Network::new(), 3).await;
