@@ -9,6 +9,8 @@ use swim_node::{MemberView, Members};
 
 /// One process of a member. After a restart, the same name is an unequal `Owner`, which has none of
 /// the data in memory. Compare only values that come from the same node.
+///
+/// A dead member that returns after this node has reaped it can be unequal without a restart.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Owner {
     name: Arc<str>,
