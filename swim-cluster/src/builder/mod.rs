@@ -62,8 +62,6 @@ pub(crate) struct Settings {
     pub(crate) rebind: Option<Rebind>,
     /// Whether the runtime is known to have I/O. Tokio reveals the lack of it only by a panic.
     pub(crate) has_io: bool,
-    /// Whether the runtime is known to have I/O, and never to pause its time.
-    pub(crate) has_real_time: bool,
     pub(crate) resolver: Resolver,
     pub(crate) discovery: Discovery,
     pub(crate) data_dir: Option<PathBuf>,
@@ -144,7 +142,6 @@ impl Default for NodeBuilder {
             advertise: None,
             rebind: Some(rebind(|address| async move { NetTransport::bind(address) })),
             has_io: true,
-            has_real_time: false,
             resolver: Resolver::default(),
             discovery: Discovery::default(),
             data_dir: None,
@@ -537,13 +534,6 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     #[doc(hidden)]
     pub fn runtime_has_io(mut self) -> Self {
         self.settings.has_io = true;
-        self
-    }
-
-    /// Lets the node use the kernel's timer. The runtime must have I/O, and never pause its time.
-    #[doc(hidden)]
-    pub fn runtime_has_real_time(mut self) -> Self {
-        self.settings.has_real_time = true;
         self
     }
 

@@ -50,8 +50,6 @@ pub(crate) struct NodeContext {
     pub(crate) runtime: tokio::runtime::Handle,
     /// Whether that runtime serves only the node.
     pub(crate) has_own_thread: bool,
-    /// Whether it is known to have I/O, and never to pause its time.
-    pub(crate) has_real_time: bool,
     /// The seeds, which include the one for multicast DNS.
     pub(crate) seeds: tokio::sync::watch::Sender<Vec<String>>,
     pub(crate) discovery_seed: Option<String>,

@@ -40,7 +40,7 @@ impl Driver {
     async fn handle_inputs<T: Transport>(&mut self, sources: &mut Sources<T>) {
         self.pass_on_outputs();
         let mut datagram = BytesMut::new();
-        let mut timer = Timer::new(self.context.has_real_time);
+        let mut timer = Timer::new();
         while !self.is_over() && self.next_run.is_none() {
             let timeout = self
                 .core

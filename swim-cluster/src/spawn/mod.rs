@@ -269,7 +269,6 @@ async fn assemble(
         stop_cause: OnceLock::new(),
         runtime,
         has_own_thread: settings.has_own_thread,
-        has_real_time: settings.has_real_time || settings.has_own_thread,
         shortages: resolver.shortages.clone(),
         seeds,
         discovery_seed,
