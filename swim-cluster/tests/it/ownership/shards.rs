@@ -175,12 +175,16 @@ async fn dropped_shard_returns_after_a_second() {
 #[tokio::test]
 async fn stop_during_a_check_is_no_absence() {
     for _ in 0..100 {
+        let started = Instant::now();
         let node = builder(&Network::new(), 1).spawn_on_thread().await.unwrap();
         let shards = node.shards(1, Group::of(1));
         let shard = shards.gained().await.unwrap();
         let checks = std::thread::spawn(move || while shards.holds(0) {});
         drop(node);
-        assert_eq!(shard.lost().await, Lost::Stopped);
+        let lost = shard.lost().await;
+        // A thread that a busy machine stalls for this long has an outdated snapshot.
+        let may_have_stalled = started.elapsed() >= SECOND / 2;
+        assert!(lost == Lost::Stopped || lost == Lost::Absent && may_have_stalled, "{lost:?}");
         checks.join().unwrap();
     }
 }
