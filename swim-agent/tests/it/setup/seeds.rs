@@ -81,6 +81,7 @@ fn running_member_takes_no_unknown_key() {
 }
 
 #[test]
+#[cfg(unix)]
 fn invite_asks_the_configured_api_with_its_token() {
     let (port, host) = (free_port(), Host::new("token"));
     succeeded(&host.init(&["--cluster=prod", "--join=127.0.0.1:1", &bind(port)]));
