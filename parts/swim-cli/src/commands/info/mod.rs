@@ -22,7 +22,7 @@ use crate::output::{self, wrap};
 const MEMBER_LABEL_WIDTH: usize = 22;
 const LABEL_WIDTH: usize = 33;
 
-/// What another user than root or the agent's does not get.
+/// The data that only root and the agent's user get.
 pub(crate) const LEFT_OUT: &str = "keys, payloads and the output of checks: use sudo";
 
 /// The key of the suspicion timeout, and its description on a terminal.
