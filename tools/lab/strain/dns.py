@@ -12,8 +12,8 @@ A, SRV, OPT = 1, 33, 41
 NOERROR, SERVFAIL, NXDOMAIN = 0, 2, 3
 TRUNCATED = 0x200
 HEADER = 12
-# The option of an OPT record with the extended error "stale answer" (RFC 8914).
-STALE = struct.pack(">3H", 15, 2, 3)
+# The option of an OPT record for extended errors, and the error "stale answer" (RFC 8914).
+EXTENDED_ERROR, STALE = 15, 3
 
 
 @dataclass(frozen=True)
@@ -64,8 +64,18 @@ def parse(message: bytes) -> Reply:
         at += 10 + length
         if kind == SRV:
             ports.append(int.from_bytes(data[4:6]))
-        is_stale |= kind == OPT and STALE in data
+        is_stale |= kind == OPT and _has_stale_mark(data)
     return Reply(flags & 0xF, sorted(ports), bool(flags & TRUNCATED), is_stale)
+
+
+def _has_stale_mark(options: bytes) -> bool:
+    """A text can follow the number of the error."""
+    while options:
+        code, length = struct.unpack_from(">2H", options)
+        if code == EXTENDED_ERROR and int.from_bytes(options[4:6]) == STALE:
+            return True
+        options = options[4 + length :]
+    return False
 
 
 def answer_with_loopback(query: bytes) -> bytes:
