@@ -5,7 +5,8 @@
 //! cargo build -p swim-cluster --features seal --example kubernetes
 //! ```
 //!
-//! `docs/tasks/kubernetes.md` has the Deployment, which sets the variables and mounts the keyring.
+//! `deploy/examples/embedded.yaml` has the Deployment, which sets the variables and mounts the
+//! keyring.
 
 use std::error::Error;
 use std::net::{IpAddr, SocketAddr};

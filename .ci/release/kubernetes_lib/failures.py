@@ -44,8 +44,7 @@ def lost_node(namespace: Namespace) -> None:
     namespace.run(f"helm install swim deploy/helm/swim --set {MONITORING}")
     for pods in (start_shop(namespace), namespace.until_formed(3)):
         assert nodes.SPARE in {it.node for it in pods}, f"no pod runs on the spare node: {pods}"
-    namespace.save("shop-monitor.yaml")
-    namespace.run("kubectl apply -f shop-monitor.yaml")
+    namespace.run("kubectl apply -f deploy/examples/embedded-monitor.yaml")
     prometheus = Prometheus(namespace, 9092)
     until("Prometheus scrapes all pods", lambda: len(prometheus.series("up == 1")) == 6)
 

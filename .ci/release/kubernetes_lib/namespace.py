@@ -85,10 +85,6 @@ class Namespace:
         """Runs the block of the page that contains this text."""
         return self.run(block(PAGE, part))
 
-    def save(self, file: str) -> None:
-        """Writes the block of the page that begins with this file's name."""
-        (self.folder / file).write_text(block(PAGE, f"# {file}\n"))
-
     def install_chart(self, values: str = "") -> None:
         """Returns when the agents of the StatefulSet are ready."""
         self.run(f"helm install swim deploy/helm/swim --set '{values}'")

@@ -38,8 +38,7 @@ def sidecar(namespace: Namespace) -> None:
         return resolve_web(addresses) == {it.address for it in namespace.pods("app=web")}
 
     namespace.install_chart("clientService.enabled=true")
-    namespace.save("web.yaml")
-    namespace.follow("kubectl apply -f web.yaml")
+    namespace.follow("kubectl apply -f deploy/examples/sidecar.yaml")
     namespace.follow("forward . %s")
     until("DNS has all instances", has_current_pods)
     old = resolve_web(addresses)
@@ -66,8 +65,7 @@ def sidecar(namespace: Namespace) -> None:
 
 
 def start_shop(namespace: Namespace) -> tuple[Pod, ...]:
-    namespace.save("shop.yaml")
-    namespace.follow("kubectl apply -f shop.yaml")
+    namespace.follow("kubectl apply -f deploy/examples/embedded.yaml")
     return namespace.until_formed(3, SHOP, SHOP_PORT)
 
 
