@@ -48,6 +48,8 @@ class Promises(unittest.TestCase):
     def test_each_row_needs_a_running_check(self) -> None:
         page_errors = runpy.run_path(str(Path(__file__).with_name("promises")))["page_errors"]
         page = "| threat |\n|---|\n| A. |\n| B. |\n| C. |\n"
+        page += "### Prevented by default\n- E\n  wraps.\n## Other\n- F.\n"
         found = page_errors(page, "threat", "A.\n  on\n# why\n  off\nB.\nD.\n  on\n", {"on"})
         expected = ["no stage runs off", "no check shows: B.", "the page does not say: D."]
-        self.assertEqual(list(found), [*expected, "promises.txt lacks: C."])
+        expected += ["promises.txt lacks: C.", "promises.txt lacks: E wraps."]
+        self.assertEqual(list(found), expected)

@@ -1,4 +1,4 @@
-//! The view hash, computed as `docs/internals/wire-format.md` specifies it.
+//! The view hash, computed as `proto/swim/v1/swim.proto` specifies it.
 
 use swim_core::{GossipProtocol, Options};
 
