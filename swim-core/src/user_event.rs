@@ -99,6 +99,10 @@ pub enum Decline {
     Busy,
     /// The handler failed, or the reason is not known to this version.
     Failed,
+    /// A step of another rolling deploy of the service runs on that member.
+    Deploying,
+    /// A rolling deploy would take the last healthy instance of the service.
+    LastInstance,
 }
 
 impl Decline {
@@ -108,6 +112,8 @@ impl Decline {
             Self::NoHandler => "none",
             Self::Busy => "busy",
             Self::Failed => "failed",
+            Self::Deploying => "deploying",
+            Self::LastInstance => "last_instance",
         }
     }
 }

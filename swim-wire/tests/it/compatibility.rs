@@ -111,7 +111,9 @@ fn unknown_decline_reason_counts_as_failed() {
         (1, Some(Decline::NoHandler)),
         (2, Some(Decline::Failed)),
         (3, Some(Decline::Busy)),
-        (4, Some(Decline::Failed)),
+        (4, Some(Decline::Deploying)),
+        (5, Some(Decline::LastInstance)),
+        (6, Some(Decline::Failed)),
         (u32::MAX, Some(Decline::Failed)),
     ] {
         let answer = schema::v1::QueryAnswer {

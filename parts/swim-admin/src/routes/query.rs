@@ -102,7 +102,8 @@ pub enum QueryLine {
     Declined {
         from: String,
         after_ms: u64,
-        /// `none`, `busy` or `failed`.
+        /// `none`, `busy` or `failed`. A handler with `drain` can also refuse with `deploying` or
+        /// `last_instance`.
         reason: String,
     },
     /// An expected member died or left, so its answer is no longer expected.

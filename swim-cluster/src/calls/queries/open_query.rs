@@ -30,7 +30,8 @@ pub(crate) struct OpenQuery {
 }
 
 /// Reasons to decline, from the weakest to the strongest.
-const REASONS: [Decline; 3] = [Decline::NoHandler, Decline::Busy, Decline::Failed];
+const REASONS: [Decline; 5] =
+    [Decline::NoHandler, Decline::Busy, Decline::Deploying, Decline::LastInstance, Decline::Failed];
 
 impl OpenQuery {
     pub(crate) fn new(incoming: IncomingQuery) -> Self {

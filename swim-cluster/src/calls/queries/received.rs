@@ -127,7 +127,7 @@ impl ReceivedQuery {
 
     /// Declines the query with a reason. Dropping it is the same as [`Decline::NoHandler`]. The
     /// sender is informed once all clones in the program are dropped without an answer. It receives
-    /// the strongest reason: `Failed`, then `Busy`, then `NoHandler`.
+    /// the strongest reason: `Failed`, then those of a deploy, then `Busy`, then `NoHandler`.
     pub fn decline(self, why: Decline) {
         self.shared.open.give_up(why);
     }

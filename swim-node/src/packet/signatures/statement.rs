@@ -109,7 +109,11 @@ impl<'a> Statement<'a> {
             Self::Answer { query, from, to, payload, declined } => {
                 let (kind, content) = match (payload, declined) {
                     (Some(payload), _) => ("answer", payload),
-                    (None, Some(why)) => ("decline", why.as_str().as_bytes()),
+                    (None, Some(why @ (Decline::NoHandler | Decline::Busy))) => {
+                        ("decline", why.as_str().as_bytes())
+                    }
+                    // A relay or a receiver that does not know a reason reads it as this one.
+                    (None, Some(_)) => ("decline", Decline::Failed.as_str().as_bytes()),
                     (None, None) => ("ack", &[][..]),
                 };
                 text.begin(kind, cluster, from);
@@ -187,6 +191,17 @@ mod tests {
     use swim_core::Stamp;
 
     use super::*;
+
+    #[test]
+    fn refusals_of_deploys_are_signed_as_failures() {
+        let text = |why| {
+            let declined = Some(why);
+            Statement::Answer { query: 1, from: "a", to: "b", payload: None, declined }.text("swim")
+        };
+        assert_eq!(text(Decline::Deploying), text(Decline::Failed));
+        assert_eq!(text(Decline::LastInstance), text(Decline::Failed));
+        assert_ne!(text(Decline::Busy), text(Decline::Failed));
+    }
 
     #[test]
     fn each_field_of_a_query_changes_its_text() {

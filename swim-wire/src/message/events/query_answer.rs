@@ -29,6 +29,8 @@ fn number(declined: Option<Decline>) -> u64 {
         None => 0,
         Some(Decline::NoHandler) => 1,
         Some(Decline::Busy) => 3,
+        Some(Decline::Deploying) => 4,
+        Some(Decline::LastInstance) => 5,
         // Receivers decode reasons without a number as `Failed`.
         Some(_) => 2,
     }
@@ -39,6 +41,8 @@ fn reason(number: u32) -> Option<Decline> {
         0 => None,
         1 => Some(Decline::NoHandler),
         3 => Some(Decline::Busy),
+        4 => Some(Decline::Deploying),
+        5 => Some(Decline::LastInstance),
         // A reason that is unknown here, from a newer sender.
         _ => Some(Decline::Failed),
     }
