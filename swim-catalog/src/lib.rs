@@ -72,8 +72,9 @@ pub use view::watch::{Change, InfoChange, Watch};
 /// For the other crates of swim only. This module is not part of the public API.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::catalog::drain::{Drain, DrainRefusal};
     pub use crate::consul::routes::declared_rights;
     pub use crate::local::checks::{Mistake, tls_client};
-    pub use crate::record::find_instance;
+    pub use crate::record::{DEPLOY_PREFIX, DEPLOY_RUNS, find_instance};
     pub use crate::view::listing::{Listing, Listings};
 }

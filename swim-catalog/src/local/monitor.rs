@@ -41,6 +41,8 @@ struct Health {
     report: Option<Report>,
     /// The first other user of the host that has reported to a TTL check.
     owner: Option<u32>,
+    /// The latest result before the thresholds, unless the check was restarted since.
+    last_result: Option<Status>,
 }
 
 impl Health {
@@ -55,6 +57,7 @@ impl Health {
             critical_since: now,
             report: None,
             owner: None,
+            last_result: None,
         }
     }
 
@@ -194,6 +197,18 @@ impl Monitor {
         Arc::new(Self { plan: Arc::clone(&self.plan), health, running: OnceLock::new() })
     }
 
+    /// Returns a copy that has not started yet, and has no [last result](Self::last_result). Returns
+    /// `None` for a check that is stopped.
+    pub(crate) fn restarted(&self) -> Option<Arc<Self>> {
+        self.running.get()?;
+        let health = Mutex::new(Health { last_result: None, ..lock(&self.health).clone() });
+        Some(Arc::new(Self { plan: Arc::clone(&self.plan), health, running: OnceLock::new() }))
+    }
+
+    pub(crate) fn last_result(&self) -> Option<Status> {
+        lock(&self.health).last_result
+    }
+
     pub(crate) fn status(&self) -> Status {
         lock(&self.health).verdict.status
     }
@@ -284,6 +299,7 @@ impl Monitor {
             health.verdict = Verdict::default();
         }
         health.deadline = Instant::now() + self.plan.ttl().unwrap_or_default();
+        health.last_result = Some(status);
         let has_changed = health.verdict.record(&self.plan.timing, status, output);
         let Verdict { status, streak, .. } = health.verdict;
         let is_stored =

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use swim_cluster::Node;
 use swim_cluster::kv::{Batch, KvError};
 
-use crate::record::{Reason, encode, key};
+use crate::record::{DEPLOY_PREFIX, Reason, encode, key};
 use crate::service::Service;
 use crate::status::Status;
 
@@ -58,6 +58,19 @@ impl Publisher {
             }
         }
         Ok(())
+    }
+
+    pub(crate) async fn write_mark(
+        &self,
+        service: &str,
+        reason: Option<String>,
+    ) -> Result<(), KvError> {
+        let key = format!("{DEPLOY_PREFIX}{service}");
+        let change = |batch: &mut Batch| match reason {
+            Some(reason) => batch.set(key, reason),
+            None => batch.remove(key),
+        };
+        self.node.kv().update(change).await.map(drop)
     }
 
     fn with_reasons(&self, updates: &[Update]) -> (Batch, Explained) {

@@ -9,6 +9,7 @@ mod consul_clients;
 mod consul_indexes;
 mod dns;
 mod doubt;
+mod drain;
 mod edits;
 mod faulty;
 mod grpc;

@@ -127,6 +127,12 @@ fn stop_all(shells: &[Shell]) -> BTreeSet<i32> {
     found
 }
 
+/// Returns the start of a process in clock ticks since the boot, or `None` if it has ended.
+pub(super) fn start_of(id: u32) -> Option<u64> {
+    let process = Process::read(id.cast_signed()).filter(|_| has_own_proc())?;
+    (!process.is_zombie).then_some(process.started)
+}
+
 /// Some fields of `/proc/ID/stat`; see proc_pid_stat(5).
 struct Process {
     id: i32,
@@ -134,6 +140,7 @@ struct Process {
     relatives: [i32; 3],
     /// Clock ticks since the boot.
     started: u64,
+    is_zombie: bool,
 }
 
 impl Process {
@@ -145,7 +152,8 @@ impl Process {
         let fields = Vec::from_iter(str::from_utf8(fields).ok()?.split_ascii_whitespace());
         let relative = |at: usize| fields.get(at)?.parse().ok();
         let relatives = [relative(1)?, relative(2)?, relative(3)?];
-        Some(Self { id, relatives, started: fields.get(19)?.parse().ok()? })
+        let (started, is_zombie) = (fields.get(19)?.parse().ok()?, fields[0] == "Z");
+        Some(Self { id, relatives, started, is_zombie })
     }
 
     fn has_mark(&self, marks: &BTreeSet<&[u8]>) -> bool {

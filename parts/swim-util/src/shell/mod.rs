@@ -65,6 +65,18 @@ pub fn spawn(mut command: Command, reach: Reach) -> io::Result<Running> {
     })))
 }
 
+/// Returns the start of a running process, which distinguishes it from a later one with its ID.
+/// Only Linux has that.
+pub fn start_of_process(id: u32) -> Option<u64> {
+    cfg_select! {
+        target_os = "linux" => descendants::start_of(id),
+        _ => {
+            let _ = id;
+            None
+        }
+    }
+}
+
 impl Running {
     /// Returns the process of the shell.
     pub fn shell(&mut self) -> &mut Child {

@@ -75,6 +75,15 @@ impl Turn {
         }
     }
 
+    /// Like [`write`](Self::write), but also removes what only a crash in that write would need.
+    pub(crate) async fn write_and_settle(&mut self, stored: Stored) -> io::Result<()> {
+        self.write(stored.clone()).await?;
+        match self.files.as_deref() {
+            Some(Some(files)) if files.has_changing_mark() => self.write(stored).await,
+            _ => Ok(()),
+        }
+    }
+
     async fn access<R: Default + Send + 'static>(
         &mut self,
         access: impl FnOnce(&mut Files) -> io::Result<R> + Send + 'static,
