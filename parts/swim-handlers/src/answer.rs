@@ -11,6 +11,8 @@ use swim_cluster::internal::lock;
 #[derive(Debug)]
 pub(crate) struct Answer {
     is_named: bool,
+    /// Whether success without output is an answer too.
+    may_be_empty: bool,
     state: Mutex<State>,
 }
 
@@ -25,12 +27,17 @@ struct State {
 
 impl Answer {
     /// Takes the number of handlers that match the query, and of those that name it.
-    pub(crate) fn new(matching: usize, naming: usize) -> Self {
+    pub(crate) fn new(matching: usize, naming: usize, may_be_empty: bool) -> Self {
         let undecided = if naming > 0 { naming } else { matching };
-        Self { is_named: naming > 0, state: Mutex::new(State { undecided, ..State::default() }) }
+        let state = Mutex::new(State { undecided, ..State::default() });
+        Self { is_named: naming > 0, may_be_empty, state }
     }
 
-    /// Notes that a handler has succeeded. Returns the answer, if it is due. Empty output is none.
+    pub(crate) fn may_be_empty(&self) -> bool {
+        self.may_be_empty
+    }
+
+    /// Notes that a handler has succeeded. Returns the answer, if it is due.
     pub(crate) fn add(&self, names_query: bool, output: Vec<u8>) -> Option<Vec<u8>> {
         let mut state = lock(&self.state);
         let decides = names_query || !self.is_named;
@@ -42,6 +49,7 @@ impl Answer {
         if state.undecided > 0 {
             return None;
         }
-        state.deciding_output.take().or(state.other_output.take())
+        let output = state.deciding_output.take().or(state.other_output.take());
+        output.or(self.may_be_empty.then(Vec::new))
     }
 }

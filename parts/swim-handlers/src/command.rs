@@ -40,6 +40,9 @@ pub struct Surroundings {
     pub descriptors: usize,
     /// Time from the death or leave of a member to its `member-reap`.
     pub failed_retention: Duration,
+    /// It starts after the handlers, so that they miss no event.
+    #[cfg(feature = "catalog")]
+    pub catalog: watch::Receiver<Option<swim_catalog::Catalog>>,
 }
 
 /// The command could not start, ended with an error, was killed, or gave too large an answer.
@@ -56,36 +59,70 @@ pub(super) async fn run(
     mut terminate: watch::Receiver<bool>,
     quota: Quota,
 ) -> Result<(), Failed> {
-    let started = start(surroundings, handler, trigger, &mut terminate).await;
+    let executed = match start(surroundings, handler, trigger, &mut terminate).await {
+        Ok(running) => finish(running, handler, trigger, terminate, quota).await,
+        Err(error) => Err(error),
+    };
+    match executed {
+        Ok(output) => respond(handler, trigger, output).await,
+        Err(error) => decline(handler, trigger, &error),
+    }
+}
+
+/// Waits for a command that has started, at most for its timeout. Returns its output.
+pub(super) async fn finish(
+    mut running: shell::Running,
+    handler: &Handler,
+    trigger: &Trigger,
+    terminate: watch::Receiver<bool>,
+    quota: Quota,
+) -> io::Result<Vec<u8>> {
     let (name, timeout) = (script::name(&handler.command), handler.timeout);
-    let executed = async {
-        let mut running = started?;
-        let stderr = Stderr::new(running.shell().stderr.take(), name, trigger.kind(), quota);
-        let waited = wait(running, handler, trigger, terminate);
-        // The block drops `waited` at the timeout, which kills the command before the last reads.
-        let ended = async { time::timeout(timeout, waited).await };
-        let ended = stderr.log_during(ended).await;
-        ended.map_err(|_| io::Error::other(format!("killed after {timeout:?}")))?
-    };
-    let output = match executed.await {
-        Ok(output) => output,
-        Err(error) => {
-            if trigger.query().is_some() && Shortage::of(&error).is_some() {
-                // The shortage has its own line in the log.
-                trigger.decline(Decline::Busy);
-                return Ok(());
-            }
-            warn!(event = trigger.kind(), "event handler {name}: {error}");
-            trigger.decline(Decline::Failed);
-            return Err(Failed);
-        }
-    };
+    let stderr = Stderr::new(running.shell().stderr.take(), name, trigger.kind(), quota);
+    let waited = wait(running, handler, trigger, terminate);
+    // The block drops `waited` at the timeout, which kills the command before the last reads.
+    let ended = async { time::timeout(timeout, waited).await };
+    let ended = stderr.log_during(ended).await;
+    ended.map_err(|_| io::Error::other(format!("killed after {timeout:?}")))?
+}
+
+/// Logs the error of a command, and declines its query.
+pub(super) fn decline(
+    handler: &Handler,
+    trigger: &Trigger,
+    error: &io::Error,
+) -> Result<(), Failed> {
+    if trigger.query().is_some() && Shortage::of(error).is_some() {
+        // The shortage has its own line in the log.
+        trigger.decline(Decline::Busy);
+        return Ok(());
+    }
+    warn!(event = trigger.kind(), "event handler {}: {error}", script::name(&handler.command));
+    trigger.decline(Decline::Failed);
+    Err(Failed)
+}
+
+/// Passes the output of a command that has succeeded to its query.
+pub(super) async fn respond(
+    handler: &Handler,
+    trigger: &Trigger,
+    output: Vec<u8>,
+) -> Result<(), Failed> {
     let Trigger::Query(query, Some(answer)) = trigger else { return Ok(()) };
     let Some(output) = answer.add(handler.names_query(query.name()), output) else { return Ok(()) };
-    match query.respond(output).await {
+    let name = script::name(&handler.command);
+    let mut sent = query.respond(output).await;
+    // The output of an installation can be long, and must not stop a deploy.
+    if let Err(RespondError::Refused(error)) = &sent
+        && answer.may_be_empty()
+    {
+        warn!(query = query.name(), "event handler {name}: its answer is empty, because {error}");
+        sent = query.respond(Vec::new()).await;
+    }
+    match sent {
         Ok(()) => {}
         Err(RespondError::Refused(error)) => {
-            warn!(query = &*query.event().name, "event handler {name}: {error}");
+            warn!(query = query.name(), "event handler {name}: {error}");
             trigger.decline(Decline::Failed);
             return Err(Failed);
         }
@@ -96,7 +133,7 @@ pub(super) async fn run(
 
 /// Starts a command. During a shortage it waits, and the later events wait behind it in their
 /// order. A query does not wait, because its sender can ask another member.
-async fn start(
+pub(super) async fn start(
     surroundings: &Surroundings,
     handler: &Handler,
     trigger: &Trigger,

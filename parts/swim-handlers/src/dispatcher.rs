@@ -78,6 +78,8 @@ pub(super) struct Dispatcher {
     commands: JoinSet<Ended>,
     /// The last number of a runner or an event.
     last_number: u64,
+    /// Becomes true when the stop begins.
+    stopping: watch::Sender<bool>,
     terminate: watch::Sender<bool>,
     /// A permit for each pipe that is read for background processes.
     background: Arc<Semaphore>,
@@ -101,7 +103,7 @@ impl Dispatcher {
         status: Arc<HandlerStatus>,
         subscriptions: mpsc::UnboundedSender<Subscription>,
     ) -> Self {
-        let (runners, keys, commands, terminate) = Default::default();
+        let (runners, keys, commands, stopping, terminate) = Default::default();
         let file = |name, readers| {
             let path = surroundings.data_dir.as_ref()?.join(name);
             Some(BackgroundFile::new(DataDir::of(&surroundings.node), path, readers))
@@ -125,6 +127,7 @@ impl Dispatcher {
             subscriptions,
             commands,
             last_number: 0,
+            stopping,
             terminate,
             background: Arc::new(Semaphore::new(MAX_BACKGROUND)),
         }

@@ -21,6 +21,16 @@ pub struct Handler {
     pub command: String,
     /// Time limit after which the command is killed.
     pub timeout: Duration,
+    /// Makes the command a step of a rolling deploy.
+    pub drain: Option<Draining>,
+}
+
+/// The service that a handler takes out while its command runs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Draining {
+    pub service: String,
+    /// The time that load balancers need to drop or add an instance.
+    pub wait: Duration,
 }
 
 /// The form in which a command gets its event.
@@ -95,7 +105,14 @@ impl Handler {
         if command.is_empty() || command.contains('\0') {
             return None;
         }
-        Some(Self { filters: events, input, is_parallel, command, timeout: DEFAULT_TIMEOUT })
+        Some(Self {
+            filters: events,
+            input,
+            is_parallel,
+            command,
+            timeout: DEFAULT_TIMEOUT,
+            drain: None,
+        })
     }
 
     /// Returns a warning if the script cannot run, or was written for Serf and lacks its input.
@@ -129,6 +146,14 @@ impl Handler {
     #[cfg(feature = "catalog")]
     pub(crate) fn services(&self) -> impl Iterator<Item = Option<&str>> {
         self.filters.iter().filter(|it| it.kind == "service").map(|it| it.name.as_deref())
+    }
+
+    /// Returns the name of the query, if its only filter is `query:NAME`.
+    pub fn only_query(&self) -> Option<&str> {
+        match &self.filters[..] {
+            [EventFilter { kind, name }] if kind == "query" => name.as_deref(),
+            _ => None,
+        }
     }
 
     /// Returns true if a filter is `query:NAME` with this name.

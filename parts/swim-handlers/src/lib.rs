@@ -13,6 +13,8 @@
 
 mod answer;
 mod command;
+#[cfg(feature = "catalog")]
+mod deploy;
 mod dispatcher;
 pub mod filter;
 mod input;

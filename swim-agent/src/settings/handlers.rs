@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use swim_handlers::filter::{self, Filters, Handler};
+use swim_handlers::filter::{self, Draining, Filters, Handler};
 
 use crate::settings::document::Entry;
 use crate::settings::hints;
@@ -10,7 +10,8 @@ use crate::settings::kind::{self, Kind};
 use crate::settings::report::{Place, Report};
 use crate::settings::setting::Input;
 
-const KEYS: [&str; 3] = ["filter", "command", "timeout"];
+const KEYS: [&str; 5] = ["filter", "command", "timeout", "drain", "drain_wait"];
+const DEFAULT_DRAIN_WAIT: Duration = Duration::from_secs(5);
 
 /// A handler, and its timeout if it has its own.
 #[derive(Debug, Clone, PartialEq)]
@@ -86,7 +87,8 @@ fn read_table(
     for entry in entries.iter().filter(|entry| !KEYS.contains(&entry.key)) {
         hints::report_unknown(entry, &KEYS, input.table, report);
     }
-    let [filter, command, timeout] = KEYS.map(|key| entries.iter().find(|entry| entry.key == key));
+    let [filter, command, timeout, drain, drain_wait] =
+        KEYS.map(|key| entries.iter().find(|entry| entry.key == key));
     let timeout = timeout.and_then(|entry| self::timeout().read(entry, report));
     let filter_kind = kind::text("FILTER", Filters::parse);
     let filters = match filter {
@@ -96,11 +98,63 @@ fn read_table(
     let missing = || table.place_of_missing("command");
     let place = command.map_or_else(missing, |entry| entry.place().without_value());
     let text = command.and_then(|entry| entry.value().as_str()).unwrap_or_default();
-    let Some(handler) = Handler::new(filters.clone().unwrap_or_default(), text) else {
+    let draining = read_draining(drain, drain_wait, report);
+    let Some(mut handler) = Handler::new(filters.clone().unwrap_or_default(), text) else {
         report.error(place, "expected a command for the shell, in quotes");
         return None;
     };
+    if let Some(drain) = drain.filter(|_| filters.is_some() && handler.only_query().is_none()) {
+        report.error(drain.place(), "this needs a filter of only query:NAME, such as query:deploy");
+    }
+    handler.drain = draining;
     let places = Places { filter: filter.map_or(place.clone(), Entry::place), command: place };
     // An invalid filter ends the reading only here, so that the command gets its error too.
     filters.is_some().then_some((Configured { handler, timeout }, places))
+}
+
+fn read_draining(
+    drain: Option<&Entry<'_>>,
+    wait: Option<&Entry<'_>>,
+    report: &mut Report,
+) -> Option<Draining> {
+    if let Some(wait) = wait.filter(|_| drain.is_none()) {
+        report.error(wait.place(), "this needs `drain`, with the name of a service");
+    }
+    let wait = wait.and_then(|entry| kind::time("0s"..="10m").read(entry, report));
+    let service = kind::text("SERVICE", service_name).read(drain?, report)?;
+    Some(Draining { service, wait: wait.unwrap_or(DEFAULT_DRAIN_WAIT) })
+}
+
+#[cfg(feature = "catalog")]
+fn service_name(text: &str) -> Result<String, String> {
+    swim_catalog::Service::without_port(text).validate().map_err(|error| error.to_string())?;
+    Ok(text.to_ascii_lowercase())
+}
+
+#[cfg(not(feature = "catalog"))]
+fn service_name(_: &str) -> Result<String, String> {
+    Err("this program was built without the feature `catalog`".to_owned())
+}
+
+/// Refuses a second handler that drains a service for the same query, because the first one would
+/// always be in its way. Warns of a name that is probably mistyped, because its command would then
+/// update a service that has clients.
+#[cfg(feature = "catalog")]
+pub(crate) fn check_drains(
+    handlers: &[Configured],
+    services: &[swim_catalog::Service],
+    report: &mut Report,
+) {
+    let mut seen = std::collections::BTreeSet::new();
+    for (index, Configured { handler, .. }) in handlers.iter().enumerate() {
+        let Some(Draining { service, .. }) = &handler.drain else { continue };
+        let place = report.place(&filter_key(index));
+        let is_configured = services.iter().any(|it| it.name.eq_ignore_ascii_case(service));
+        if !seen.insert((service, handler.only_query())) {
+            report.error(place, format!("another handler drains {service:?} for this query"));
+        } else if !is_configured && !services.is_empty() {
+            let why = format!("it drains {service:?}, but no configured service has that name");
+            report.warn(place, why);
+        }
+    }
 }

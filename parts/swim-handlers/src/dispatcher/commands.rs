@@ -4,16 +4,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::warn;
 
 use super::{Dispatcher, Removed};
+use crate::command::{self, Failed, Surroundings};
 use crate::filter::{Handler, Input};
 use crate::queue::max_commands;
 use crate::retries::Sequel;
 use crate::runner::Runner;
+use crate::script;
+use crate::stderr::Quota;
 use crate::trigger::Trigger;
-use crate::{command, script};
 
 /// Time after a stop in which waiting member events still start.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
@@ -27,6 +30,23 @@ pub(super) struct Ended {
     runner: u64,
     trigger: Arc<Trigger>,
     has_failed: bool,
+}
+
+#[cfg_attr(not(feature = "catalog"), expect(unused_variables, reason = "only deploys need it"))]
+async fn run(
+    surroundings: &Surroundings,
+    handler: &Handler,
+    trigger: &Trigger,
+    [stopping, terminate]: [watch::Receiver<bool>; 2],
+    quota: Quota,
+) -> Result<(), Failed> {
+    #[cfg(feature = "catalog")]
+    if let Some(draining) = &handler.drain {
+        let step =
+            crate::deploy::Step { surroundings, handler, draining, trigger, stopping, terminate };
+        return Box::pin(step.run(quota)).await;
+    }
+    command::run(surroundings, handler, trigger, terminate, quota).await
 }
 
 impl Dispatcher {
@@ -52,11 +72,10 @@ impl Dispatcher {
             while let Some(trigger) = next() {
                 retries.start(&trigger);
                 let (id, handler) = (*id, Arc::clone(handler));
-                let (surroundings, stop) =
-                    (Arc::clone(&self.surroundings), self.terminate.subscribe());
-                let quota = quota.clone();
+                let (surroundings, quota) = (Arc::clone(&self.surroundings), quota.clone());
+                let signals = [&self.stopping, &self.terminate].map(watch::Sender::subscribe);
                 self.commands.spawn(async move {
-                    let result = command::run(&surroundings, &handler, &trigger, stop, quota).await;
+                    let result = run(&surroundings, &handler, &trigger, signals, quota).await;
                     Ended { runner: id, trigger, has_failed: result.is_err() }
                 });
             }
@@ -102,6 +121,7 @@ impl Dispatcher {
     /// Only member events still start. Waiting queries are dropped at once, and so are the user
     /// events that were not [stored](Self::store_events).
     pub(crate) async fn stop(mut self) {
+        self.stopping.send_replace(true);
         let mut dropped: Vec<u64> =
             self.runners.iter_mut().map(|it| it.queue.others.take_all().len() as u64).collect();
         self.run_remaining(DRAIN_TIME).await;

@@ -135,7 +135,8 @@ impl Dispatcher {
         let bare = Trigger::Query(query.clone(), None);
         let matching = self.runners.iter().filter(|it| it.handler.matches(&bare));
         let naming = matching.clone().filter(|it| it.handler.names_query(query.name()));
-        let answer = Answer::new(matching.count(), naming.count());
+        let is_deploy = naming.clone().any(|it| it.handler.drain.is_some());
+        let answer = Answer::new(matching.count(), naming.count(), is_deploy);
         self.dispatch(Trigger::Query(query, Some(Box::new(answer))));
     }
 
