@@ -22,6 +22,8 @@ mod default_directory;
 #[cfg(feature = "catalog")]
 mod deleted_data_dir;
 mod demo;
+#[cfg(feature = "catalog")]
+mod deploys;
 mod discover;
 mod embedded;
 mod environment;

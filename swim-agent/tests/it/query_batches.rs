@@ -1,4 +1,4 @@
-//! Tests of `swim query --batch`, and of the manual's rolling deploy.
+//! Tests of `swim query --batch` with handlers that drain nothing.
 #![cfg(unix)]
 
 use std::fs;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::common::{
     Agent, Process, assert_fails, directory, handler, long_suspicions, read, shell_until, stdout,
-    until,
+    succeeded, until,
 };
 
 /// Starts agents that report nobody dead.
@@ -43,8 +43,13 @@ fn batches_run_in_order_until_one_fails() {
         (output.status.code().unwrap(), summary(&stdout(&output)))
     };
     assert_eq!(run(&["unhandled"]), (1, json!([[], ["a"], ["b", "c", "d"]])));
-    let named = ["q", "--member=d", "--member=bb", "--member=b"];
-    assert_eq!(run(&named), (1, json!([["b"], ["bb"], ["d"]])));
+    assert_eq!(run(&["q", "--member=d", "--member=b"]), (0, json!([["b", "d"], [], []])));
+    fs::remove_file(place.join("log")).unwrap();
+    for typo in ["--member=bb", "--skip=bb"] {
+        let output = a.run(&["query", "q", "--batch=1", "--timeout=1m", "--member=a", typo]);
+        assert_fails(&output, 1, "no member is named bb");
+    }
+    assert_eq!(read(&place.join("log")), "");
     a.ok(&["meta", "set", "role=web"]);
     assert_eq!(run(&["q", "--meta=role=^web$"]), (0, json!([["a"], [], []])));
     assert_fails(&a.run(&["query", "q", "--batch=1"]), 2, "--timeout");
@@ -68,35 +73,18 @@ fn interrupt_stops_the_run_with_its_summary() {
 }
 
 #[test]
-#[cfg(feature = "catalog")]
-fn recipe_keeps_a_broken_version_in_maintenance() {
-    use crate::common::manual;
-
-    let Some(page) = manual("events.md") else { return };
-    let script = page.split_once("# /usr/local/bin/deploy-web\n").unwrap().1;
-    let script = script.split_once("```").unwrap().0.replace("/usr/local/bin/update-web", "update");
-    // The update reports the result of the check itself, so the script needs no pauses.
-    let script = script.replace("--wait 30s", "");
-    let functions = r#"sleep() { :; }
-        update() { if [ "$1" = good ]; then swim service pass web; else swim service fail web; fi; }
-    "#;
-    let place = directory("batches-recipe");
-    fs::write(place.join("deploy"), format!("{functions}{script}")).unwrap();
-    let agents = group(["a", "b"], &[&handler("query:deploy", &place, "sh deploy")]);
-    for agent in &agents {
-        agent.ok(&["service", "add", "web", "--port=80", "--check-ttl=1h"]);
-    }
-    let deploy =
-        |version| agents[0].run(&["query", "deploy", version, "--batch=1", "--timeout=5m"]);
-    let statuses = || {
-        let body = agents[0].get("/v1/services");
-        let instances = body["instances"].as_array().unwrap().iter();
-        Vec::from_iter(instances.map(|it| it["status"].clone()))
-    };
-    assert_fails(&deploy("broken"), 1, "a: its handler failed");
-    until("only the first host is out", || statuses() == ["maintenance", "starting"]);
-    assert!(deploy("good").status.success());
-    until("both hosts serve", || statuses() == ["passing", "passing"]);
+fn dead_member_is_listed_as_skipped() {
+    let [a, mut b, _c] = Agent::group(["a", "b", "c"], &["--event-handler=query:q=echo ok"]);
+    b.process.kill();
+    a.until_states("a:alive b:dead c:alive");
+    let run = |args: &[&str]| a.run(&[&["query", "q", "--batch=1", "--timeout=1m"], args].concat());
+    let printed = succeeded(&run(&["--skip=c"]));
+    assert!(printed.ends_with("skipped      b (dead), c (--skip)\n"), "{printed}");
+    let named = run(&["--member=a", "--member=b", "--format=json"]);
+    assert_fails(&named, 1, "not queried: b (dead)");
+    assert_eq!(summary(&stdout(&named)), json!([["a"], [], []]));
+    assert!(stdout(&named).contains(r#""skipped":["b"]"#));
+    assert_eq!(a.ok(&["query", "q", "--skip=c", "--timeout=1m"]).matches(": ok").count(), 1);
 }
 
 #[test]

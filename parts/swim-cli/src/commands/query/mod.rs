@@ -1,7 +1,11 @@
 //! `swim query`: sends a query and prints the answers as they arrive.
 
 mod batches;
+mod order;
 mod outcome;
+#[cfg_attr(not(feature = "catalog"), path = "no_service.rs")]
+mod service;
+mod targets;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -10,9 +14,11 @@ use std::time::Duration;
 use swim_admin::payload::PayloadBody;
 use swim_admin::routes::query::{QueryLine, QueryRequest};
 use swim_admin::time::millis;
+use swim_cluster::swim_core::UserQuery;
 use swim_util::duration;
 
 use self::outcome::Outcome;
+use self::targets::Targets;
 use crate::client::{Client, Format};
 use crate::commands::{event, members};
 use crate::output;
@@ -22,7 +28,7 @@ use crate::output::failure::{self, Failure};
 const SUMMARY_TIME: Duration = Duration::from_secs(1);
 
 const AFTER_HELP: &str = "Example: swim query uptime --meta role=^db --timeout 2s
-For a rolling deploy: swim query deploy v42 --batch 25% --timeout 5m";
+For a rolling deploy: swim query deploy v42 --service web --batch 25% --timeout 5m";
 
 /// Send a query to members, and print acknowledgements and answers as they arrive.
 #[derive(clap::Args)]
@@ -32,20 +38,16 @@ pub struct Args {
     name: String,
     /// Content of the query; `-` reads it from standard input.
     payload: Option<String>,
-    /// Only this member; can be repeated.
-    #[arg(long, value_name = "NAME")]
-    member: Vec<String>,
-    /// Only members whose metadata matches; can be repeated, and all must match. The pattern can
-    /// match anywhere in the value.
-    #[arg(long, value_name = "K=REGEX", value_parser = members::key_regex)]
-    meta: Vec<String>,
+    #[command(flatten)]
+    filters: Filters,
     /// Time for answers, such as 500ms, 5s or 2m.
     #[arg(long, default_value = "5s", value_name = "TIME", value_parser = duration::parse_timeout)]
     timeout: Duration,
-    /// Query this many members at a time, such as 2 or 25%, in the order of their names. Stops
-    /// unless each member of a batch answers. Needs --timeout, which applies to each batch.
-    #[arg(long, value_name = "N|N%", requires = "timeout", value_parser = batches::Size::parse)]
-    batch: Option<batches::Size>,
+    /// Query this many members at a time, such as 2 or 25%, in the order of their names. With
+    /// --service, members without a healthy instance come first. Stops unless each member of a batch
+    /// answers. Needs --timeout, which applies to each batch.
+    #[arg(long, value_name = "N|N%", requires = "timeout", value_parser = order::Size::parse)]
+    batch: Option<order::Size>,
     /// Do not request acknowledgements.
     #[arg(long)]
     no_ack: bool,
@@ -57,52 +59,104 @@ pub struct Args {
     client: Client,
 }
 
+// The flags that select members. A doc comment would become the description of the command.
+#[derive(Default, clap::Args)]
+struct Filters {
+    /// Only this member; can be repeated.
+    #[arg(long, value_name = "NAME")]
+    member: Vec<String>,
+    /// Only members whose metadata matches; can be repeated, and all must match. The pattern can
+    /// match anywhere in the value.
+    #[arg(long, value_name = "K=REGEX", value_parser = members::key_regex)]
+    meta: Vec<String>,
+    /// Only members with an instance of this service, healthy or not.
+    #[arg(long, value_name = "NAME")]
+    service: Option<String>,
+    /// Leave this member out; can be repeated.
+    #[arg(long, value_name = "NAME")]
+    skip: Vec<String>,
+}
+
+impl Filters {
+    /// Returns how many members one query can name.
+    fn max_names(&self) -> usize {
+        UserQuery::MAX_FILTERS.saturating_sub(self.meta.len()).max(1)
+    }
+}
+
 /// Sends the query, and prints replies until all members have answered or the time is over.
 ///
 /// # Errors
 /// No live member matches, or a member has not answered for another reason than a missing handler.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let PayloadBody { payload, payload_base64 } = event::read_payload(args.payload.as_deref())?;
-    let request = QueryRequest {
+    let (client, filters) = (&args.client, &args.filters);
+    let mut request = QueryRequest {
         name: args.name.clone(),
         payload,
         payload_base64,
-        nodes: args.member.clone(),
-        meta: args.meta.clone(),
+        nodes: filters.member.clone(),
+        meta: filters.meta.clone(),
         timeout_ms: Some(millis(args.timeout)),
         ack: Some(!args.no_ack),
         relays: args.relay,
     };
     if let Some(size) = args.batch {
-        return batches::run(&args.client, request, size);
+        return batches::run(client, request, filters, size);
     }
+    if filters.service.is_none() && filters.skip.is_empty() {
+        let (outcome, queried) = query_once(client, &request, None)?;
+        report_not_queried(filters, &queried)?;
+        return outcome.result();
+    }
+    // The members know neither of these filters, so the query names them.
+    let targets = Targets::find(client, filters)?;
+    let (count, most) = (targets.live.len(), filters.max_names());
+    if count > most {
+        let why = format!("{count} members match, but a query names at most {most}: add --batch");
+        return Err(Failure::Failed(why));
+    }
+    request.nodes = targets.live.iter().cloned().collect();
+    let (outcome, _) = query_once(client, &request, filters.service.as_deref())?;
+    if !targets.skipped.is_empty() {
+        failure::print_stderr(&format!("skipped: {}", targets.skipped_text()));
+    }
+    outcome.result().and(targets.result(filters))
+}
+
+/// Sends one query, and prints its replies. Also returns the members that it was for.
+fn query_once(
+    client: &Client,
+    request: &QueryRequest,
+    service: Option<&str>,
+) -> Result<(Outcome, BTreeSet<String>), Failure> {
     // With `--meta`, a named member need not be addressed.
-    let mut outcome = Outcome::new(if args.meta.is_empty() { &args.member } else { &[] });
+    let mut outcome = Outcome::new(if request.meta.is_empty() { &request.nodes } else { &[] });
     let mut queried = BTreeSet::new();
-    send(&args.client, &request, |line, text| {
+    send(client, request, |line, text| {
         if let QueryLine::Query { expected, .. } = line {
             queried.clone_from(expected);
         }
         outcome.add(line);
-        print_line(args.client.format, line, text)
+        print_line(client.format, line, text)
     })?;
-    report_not_queried(&request, &queried)?;
     outcome.unanswered.retain(|_, why| !why.is_without_handler());
-    outcome.result()
+    outcome.explain(service::failures(client, service, &outcome.failed_handlers()));
+    Ok((outcome, queried))
 }
 
-/// Reports the members named by `--member` that `--meta` has left out.
+/// Reports the members named by `--member` that another filter has left out.
 ///
 /// # Errors
 /// The query is for no member.
-fn report_not_queried(request: &QueryRequest, queried: &BTreeSet<String>) -> Result<(), Failure> {
-    let not_queried = request.nodes.iter().filter(|name| !queried.contains(*name));
+fn report_not_queried(filters: &Filters, queried: &BTreeSet<String>) -> Result<(), Failure> {
+    let not_queried = filters.member.iter().filter(|name| !queried.contains(*name));
     let names = not_queried.map(|name| format!("{name:?}")).collect::<Vec<_>>().join(", ");
     if queried.is_empty() {
         let names = if names.is_empty() { names } else { format!(": {names}") };
         return Err(Failure::Failed(format!("no live member matches{names}")));
     }
-    if !names.is_empty() && !request.meta.is_empty() {
+    if !names.is_empty() && (!filters.meta.is_empty() || filters.service.is_some()) {
         failure::print_stderr(&format!(
             "not queried, because no live member of that name matches: {names}"
         ));
@@ -155,7 +209,8 @@ fn to_text(line: &QueryLine) -> Option<String> {
                 Some(text) => output::printable(text).into_owned(),
                 None => event::payload_text(payload),
             };
-            format!("answer    {}  ({after_ms} ms): {payload}", output::printable(from))
+            let colon = if payload.is_empty() { "" } else { ": " };
+            format!("answer    {}  ({after_ms} ms){colon}{payload}", output::printable(from))
         }
         QueryLine::Declined { from, after_ms, reason } => {
             let from = output::printable(from);
@@ -193,6 +248,8 @@ fn reason_text(reason: &str) -> Cow<'_, str> {
         "none" => "no handler, or no output of the handler".into(),
         "busy" => "too many queries are waiting, or the member is leaving".into(),
         "failed" => "its handler failed".into(),
+        "deploying" => "another deploy of the service runs there".into(),
+        "last_instance" => "it has the last healthy instance of the service".into(),
         other => output::printable(other),
     }
 }

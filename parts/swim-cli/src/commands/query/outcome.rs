@@ -17,6 +17,8 @@ pub(super) enum Why {
     NotQueried,
     /// With the reason of the HTTP API.
     Declined(String),
+    /// Its handler failed, and the mark of its deploy has this reason.
+    DeployFailed(String),
     /// With the member's state.
     Gone(String),
     Timeout,
@@ -34,6 +36,7 @@ impl Why {
             Self::Open => "interrupted",
             Self::NotQueried => "not_queried",
             Self::Declined(word) | Self::Gone(word) => word,
+            Self::DeployFailed(_) => "failed",
             Self::Timeout => "timeout",
         }
     }
@@ -47,6 +50,13 @@ impl fmt::Display for Why {
             Self::Declined(reason) if reason == "failed" => {
                 f.write_str("its handler failed, and its log has the details")
             }
+            Self::Declined(reason) if reason == "last_instance" => write!(
+                f,
+                "{}: repair another one, or accept the outage with `swim service maintenance ID \
+                 on` on that host",
+                reason_text(reason)
+            ),
+            Self::DeployFailed(reason) => f.write_str(reason),
             Self::Declined(reason) => f.write_str(&reason_text(reason)),
             Self::Gone(state) => write!(f, "{} before it answered", output::printable(state)),
             Self::Timeout => f.write_str("no reply in time, and its handler may still run"),
@@ -88,6 +98,16 @@ impl Outcome {
                 acked.iter().for_each(|name| self.add_answer(name));
             }
         }
+    }
+
+    pub(super) fn failed_handlers(&self) -> BTreeSet<String> {
+        let failed = self.unanswered.iter().filter(|(_, why)| why.as_str() == "failed");
+        failed.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Takes the reasons of failed deploys, by member.
+    pub(super) fn explain(&mut self, reasons: BTreeMap<String, String>) {
+        reasons.into_iter().for_each(|(name, reason)| self.set(&name, Why::DeployFailed(reason)));
     }
 
     fn add_answer(&mut self, name: &str) {
