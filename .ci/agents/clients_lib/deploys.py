@@ -1,0 +1,134 @@
+"""Six hosts behind HAProxy and nginx lose no request in the manual's rolling deploy.
+
+Each update restarts a web server. A broken version answers all requests with status 500.
+
+Run by .ci/agents/clients in an empty network namespace: deploys.py SWIM CLIENT...
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import http.server
+import shlex
+import sys
+import threading
+import time
+from pathlib import Path
+
+from clients_lib.clients import NOT_YET, get, start_client, start_nginx
+from lab import Agent, Failure, Lab, wait
+from lib.manual import block, replaced
+
+PORTS = {"haproxy": 8000, "nginx": 8002}
+SERVICE = """
+[[services]]
+name = "web"
+port = 8080
+checks = [{{ http = "http://{ip}:8080/health", interval = "1s" }}]
+"""
+UPDATE = """#!/bin/sh
+version=$(cat)
+echo restarting > "$SWIM_SELF_NAME.version"
+sleep 1
+echo "$version" > "$SWIM_SELF_NAME.version"
+"""
+
+
+def serve(ip: str, version_file: Path) -> None:
+    """Starts a server that answers with its address and version, or fails unless that is good."""
+
+    class Backend(http.server.BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            version = version_file.read_text().strip()
+            self.send_response(200 if version.startswith("v") else 500)
+            self.end_headers()
+            if self.path != "/health":
+                self.wfile.write(f"{ip} {version}".encode())
+
+        def log_message(self, *_: object) -> None:
+            pass
+
+    server = http.server.ThreadingHTTPServer((ip, 8080), Backend)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+
+
+def start_host(lab: Lab, number: int) -> Agent:
+    ip, name = f"127.0.1.{number}", f"web-{number}"
+    (lab.folder / f"{name}.version").write_text("v41")
+    serve(ip, lab.folder / f"{name}.version")
+    handler = block("events", "# /etc/swim/conf.d/deploy.toml\n")
+    handler = replaced(handler, "/usr/local/bin/update-web", f"cd '{lab.folder}' && sh update-web")
+    config = lab.folder / f"{name}.toml"
+    config.write_text(replaced(handler, '"4m"', '"10s"') + SERVICE.format(ip=ip))
+    return lab.agent_at(ip, name, "--join=127.0.0.1:7946", f"--config={config}").start()
+
+
+class Load:
+    """Sends requests through a proxy, until the end of the block."""
+
+    def __init__(self, port: int) -> None:
+        self.port, self.is_over = port, False
+        self.results: collections.Counter[str] = collections.Counter()
+        self.thread = threading.Thread(target=self.send)
+
+    def __enter__(self) -> Load:
+        self.thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.is_over = True
+        self.thread.join()
+
+    def send(self) -> None:
+        while not self.is_over:
+            try:
+                get(self.port, "/")
+                self.results["ok"] += 1
+            except NOT_YET as error:
+                self.results[str(error)] += 1
+            time.sleep(0.02)
+
+
+def until_served(port: int, version: str) -> None:
+    expected = {f"127.0.1.{number} {version}" for number in range(1, 7)}
+    wait(
+        f"port {port} leads to {version} on all hosts",
+        lambda: {get(port, "/") for _ in range(24)} == expected,
+        ignore=NOT_YET,
+    )
+
+
+def run(lab: Lab, stack: contextlib.ExitStack, proxies: list[str]) -> None:
+    (lab.folder / "update-web").write_text(UPDATE)
+    flags = [start_nginx(lab, stack)] if "nginx" in proxies else []
+    sender = lab.agent_at("127.0.0.1", "proxy", "--dns-listen=127.0.0.1:8600", *flags).start()
+    for number in range(1, 7):
+        start_host(lab, number)
+    for proxy in proxies:
+        start_client(lab, proxy)
+        until_served(PORTS[proxy], "v41")
+    loads = {proxy: stack.enter_context(Load(PORTS[proxy])) for proxy in proxies}
+    command = block("events", "swim query deploy v42 --service")
+
+    broken = sender.run(*shlex.split(replaced(command, "v42", "broken"))[1:], limit=300)
+    print(broken.stdout + broken.stderr, flush=True)
+    if broken.returncode != 1 or "batch 2" in broken.stdout:
+        raise Failure("the broken version must stop the run after one batch")
+    good = sender.run(*shlex.split(command)[1:], limit=300)
+    if good.returncode != 0:
+        raise Failure(f"the good version has failed: {good.stdout}{good.stderr}")
+    for proxy, load in loads.items():
+        until_served(load.port, "v42")
+        print(f"{proxy}: {dict(load.results)}")
+        if set(load.results) != {"ok"}:
+            raise Failure(f"{proxy} has lost requests")
+
+
+def main(swim: str, *names: str) -> None:
+    with Lab(swim) as lab, lab.logs_on_failure(), contextlib.ExitStack() as stack:
+        run(lab, stack, [name for name in names if name in PORTS])
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,76 @@
+"""A rolling deploy, as an agent of the last release sees it and takes it over."""
+
+from __future__ import annotations
+
+import signal
+
+from compatibility_lib.cluster import Cluster, step
+from lab import Agent, Failure, wait
+
+SERVICE = """[[services]]
+name = "web"
+port = 80
+"""
+HANDLER = """[[event_handlers]]
+filter = "query:update"
+command = "sh"
+drain = "web"
+drain_wait = "0s"
+"""
+FAILED = "deploy failed: command ended with exit status: 3"
+
+
+def states(agent: Agent) -> list[str]:
+    """Returns the reason or the status of each instance."""
+    return [it.get("reason", it["status"]) for it in agent.get("/v1/services")["instances"]]
+
+
+def try_deploys(cluster: Cluster) -> None:
+    """The release reads neither a failure nor a refusal as a success, and keeps a mark."""
+    config = cluster.place / "deploys.toml"
+    config.write_text(SERVICE + HANDLER)
+    old = cluster.add("old-sender")
+    arguments = ("--config", str(config), "--join", old.gossip)
+    host = cluster.add("new-host", *arguments)
+
+    def expect(*wanted: str) -> None:
+        cluster.agree(
+            f"the instances are {wanted}",
+            among=(old, host),
+            condition=lambda agent: states(agent) == list(wanted),
+        )
+
+    def deploy(command: str, *, succeeds: bool) -> None:
+        words = ("query", "update", command, "--member", host.name, "--relay=1", "--batch=1")
+        done = old.run(*words, "--timeout=20s")
+        if (done.returncode == 0) != succeeds or not succeeds and "failed" not in done.stderr:
+            raise Failure(f"the deploy of {command!r} ends with {done.returncode}: {done.stderr}")
+
+    def restart(*, is_old: bool) -> None:
+        host.end(signal.SIGTERM)
+        config.write_text(SERVICE if is_old else SERVICE + HANDLER)
+        host.program = cluster.old if is_old else cluster.today
+        host.start(*arguments, until="ready")
+        wait("it has fetched", lambda: host.get("/v1/services")["synced"])
+
+    with step("a rolling deploy"):
+        expect("passing")
+        deploy("exit 3", succeeds=False)
+        expect(FAILED)
+    with step("its mark after a rollback"):
+        restart(is_old=True)
+        expect(FAILED)
+        restart(is_old=False)
+        deploy("true", succeeds=True)
+        expect("passing")
+        old.swim("service", "add", "web", "--port=80")
+        old.swim("service", "maintenance", "web", "on")
+        expect("passing", "maintenance")
+        deploy("true", succeeds=False)
+        old.swim("service", "maintenance", "web", "off")
+        expect("passing", "passing")
+        deploy("exit 3", succeeds=False)
+        restart(is_old=True)
+        host.swim("service", "maintenance", "web", "off")
+        restart(is_old=False)
+        expect("passing", "passing")
