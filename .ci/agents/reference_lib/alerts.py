@@ -12,6 +12,7 @@ PLACEHOLDERS = (
     (r"{{ \$labels.job }}{{ with \$labels.namespace }}/{{ . }}{{ end }}", "CLUSTER"),
     (r"{{ \$labels.handler }}", "HANDLER"),
     (r"{{ \$labels.reason }}", "REASON"),
+    (r"{{ \$labels.service }}", "SERVICE"),
     (r"{{ \$value( \| humanize)? }}", "N"),
 )
 

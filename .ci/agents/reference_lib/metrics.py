@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from lab import Lab
+from lab import Lab, wait
 from lib.cargo import ROOT
 
 from .markup import table
@@ -15,15 +15,18 @@ NAMES = ROOT / "swim-agent/tests/it/metrics.txt"
 
 
 def scrape(swim: Path) -> str:
-    """Returns the metrics of an agent that has all of them, because it has a certificate."""
+    """Returns all metrics. Some need a certificate or a service."""
     with Lab(swim) as lab:
-        return lab.agent("a", *lab.quic_flags("a")).start(until="ready").text("/metrics")
+        agent = lab.agent("a", *lab.quic_flags("a")).start(until="ready")
+        agent.swim("service", "add", "web")
+        wait("the service is counted", lambda: 'service="web"' in agent.text("/metrics"))
+        return agent.text("/metrics")
 
 
 def row(name: str, scraped: str) -> tuple[str, str]:
-    """Returns the name and the meaning of a metric, with its label if it has one."""
+    """Returns the name and the meaning of a metric, with its last label if it has one."""
     meaning = re.findall(rf"(?m)^# HELP {name} (.*)", scraped)[0]
-    labels = re.findall(rf'(?m)^{name}{{(\w+)="([^"]*)"}}', scraped)
+    labels = re.findall(rf'(?m)^{name}{{(?:.*,)?(\w+)="([^"]*)"}}', scraped)
     if len(labels) > 1:
         *values, last = (f"`{value}`" for _, value in labels)
         meaning += f" The label `{labels[0][0]}` is {', '.join(values)} or {last}."

@@ -19,6 +19,8 @@ pub mod flags;
 mod http;
 mod metrics;
 mod openapi;
+#[cfg(feature = "catalog")]
+mod own_instances;
 #[doc(hidden)]
 pub mod patterns;
 #[doc(hidden)]

@@ -1,14 +1,18 @@
 //! `GET /metrics`: counters and gauges, in the text format of Prometheus or OpenMetrics.
 //!
-//! The names are a fixed set, and no label has a value that a peer or a client can choose.
+//! The names are a fixed set, and no label has a value that a peer can choose.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::fmt::Write as _;
+use std::iter;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
+use futures_util::stream;
 use swim_cluster::diagnostics::{Info, Metric, MetricKind};
 
 use crate::openapi::Operation;
@@ -17,6 +21,8 @@ use crate::{Admin, ApiError, Shared};
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
+/// Bytes above which an answer is sent in parts.
+const CHUNK: usize = 64 << 10;
 
 pub(crate) fn describe() -> Operation {
     Operation::new("health", "getMetrics", "Get the metrics")
@@ -41,7 +47,44 @@ pub(crate) async fn metrics(
     #[cfg(feature = "catalog")]
     let metrics = [metrics, admin.catalog.iter().flat_map(|it| it.metrics()).collect()].concat();
     let retries = retries_to_text(&admin.handlers.retries(), is_openmetrics);
-    Ok((headers, retries + &to_text(&metrics, is_openmetrics)).into_response())
+    let parts = [retries, to_text(&metrics, is_openmetrics)].into_iter();
+    #[cfg(feature = "catalog")]
+    let parts = parts.chain(own_instances_to_text(&admin, is_openmetrics).into_iter().flatten());
+    let end = is_openmetrics.then(|| "# EOF\n".to_owned());
+    Ok((headers, to_body(parts.chain(end))).into_response())
+}
+
+/// Sends a short text whole, and a long one while the client reads it. Thousands of services take
+/// megabytes, which clients without a token must not make the agent hold.
+fn to_body(parts: impl Iterator<Item = String> + Send + 'static) -> Body {
+    let mut parts = parts.fuse();
+    let mut next_chunk = move || {
+        let mut chunk = parts.next()?;
+        while chunk.len() < CHUNK
+            && let Some(part) = parts.next()
+        {
+            chunk.push_str(&part);
+        }
+        Some(chunk)
+    };
+    let first = next_chunk().unwrap_or_default();
+    if first.len() < CHUNK {
+        return Body::from(first);
+    }
+    let chunks = iter::once(first).chain(iter::from_fn(next_chunk));
+    Body::from_stream(stream::iter(chunks.map(Ok::<_, Infallible>)))
+}
+
+#[cfg(feature = "catalog")]
+fn own_instances_to_text(
+    admin: &Admin,
+    is_openmetrics: bool,
+) -> Option<impl Iterator<Item = String> + use<>> {
+    use crate::own_instances::{family, lines};
+
+    let (all, mut header) = (admin.catalog.as_ref()?.listings(None), String::new());
+    write_header(&mut header, &family(), is_openmetrics);
+    Some(iter::once(header).chain(lines(all, admin.node.name().to_owned())))
 }
 
 /// Returns the metrics of the node and of this endpoint.
@@ -162,9 +205,6 @@ fn to_text(metrics: &[Metric], is_openmetrics: bool) -> String {
         }
         // Writing to a string cannot fail.
         let _ = writeln!(text, "{metric}");
-    }
-    if is_openmetrics {
-        text.push_str("# EOF\n");
     }
     text
 }
