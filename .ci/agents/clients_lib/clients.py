@@ -168,7 +168,7 @@ def run(lab: Lab, stack: contextlib.ExitStack, names: list[str]) -> None:
     flags = [start_nginx(lab, stack)] if "nginx" in names else []
     start_host(lab, 1, "--dns-listen=127.0.0.1:8600", "--consul-listen=127.0.0.1:8500", *flags)
     start_host(lab, 2)
-    names = [name for name in names if name not in ("named", "unbound")]
+    names = [name for name in names if name not in ("named", "unbound", "dnsmasq")]
     clients = {key: ports for name in names for key, ports in start_client(lab, name).items()}
     follow("the start", clients, {8081, 8082})
     third = start_host(lab, 3)

@@ -102,7 +102,22 @@ def start_resolvers(lab: Lab, clients: tuple[str, ...]) -> dict[str, int]:
         (lab.folder / "unbound.conf").write_text(text)
         lab.start("unbound", ["unbound", "-d", "-c", "unbound.conf"])
         ports["unbound with strict minimisation"] = 5303
+    if "dnsmasq" in clients:
+        start_dnsmasq(lab, 5304)
+        ports["dnsmasq"] = 5304
     return ports
+
+
+def start_dnsmasq(lab: Lab, port: int) -> None:
+    """Also checks that other names go to the name server of the site."""
+    common = ["dnsmasq", "--no-daemon", "--no-hosts"]
+    site = ["--port=5305", "--conf-file=/dev/null", "--no-resolv"]
+    lab.start("site", [*common, *site, "--host-record=example.test,9.9.9.9"])
+    text = replaced(configuration("/etc/dnsmasq.d/swim.conf"), "10.0.0.53", "127.0.0.1#5305")
+    (lab.folder / "dnsmasq.conf").write_text(text)
+    options = [f"--port={port}", "--conf-file=dnsmasq.conf", "--stop-dns-rebind"]
+    lab.start("dnsmasq", [*common, *options])
+    wait("dnsmasq resolves other names", lambda: dig(port, "example.test"), ignore=NOT_YET)
 
 
 def check_resolver(resolver: str, port: int) -> None:
