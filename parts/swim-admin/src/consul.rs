@@ -64,7 +64,7 @@ async fn read_body(
 
 async fn authenticate(
     State(access): State<watch::Sender<Access>>,
-    Extension(Peer { address: consul_client, user }): Extension<Peer>,
+    Extension(Peer { address: consul_client, user, .. }): Extension<Peer>,
     request: Request,
     next: Next,
 ) -> Result<Response, ApiError> {

@@ -6,6 +6,7 @@
 #![doc(hidden)]
 #![forbid(unsafe_code)]
 
+pub mod client;
 pub mod duration;
 pub mod handler_status;
 pub mod home;

@@ -4,7 +4,7 @@ use crate::common::{Agent, Process, file, run, stderr, swim, until};
 use serde_json::Value;
 
 /// Parses a log. Every line must be an object without repeated keys.
-fn parse(log: &str) -> Vec<Value> {
+pub(crate) fn parse(log: &str) -> Vec<Value> {
     let parse = |line: &str| {
         let value: Value = serde_json::from_str(line).unwrap_or_else(|_| panic!("no JSON: {line}"));
         // A repeated key is lost when the line is parsed.

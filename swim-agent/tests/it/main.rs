@@ -10,6 +10,7 @@ mod awaited_members;
 mod bad_files;
 mod bad_input;
 mod bad_requests;
+mod change_log;
 mod check_config;
 mod cluster;
 mod commands;

@@ -1,5 +1,6 @@
 //! This host's services, their checks and their storage. Nothing here imports from `view`.
 
+pub(crate) mod change_log;
 pub(crate) mod checks;
 mod edits;
 mod monitor;

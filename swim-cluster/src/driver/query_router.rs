@@ -187,9 +187,11 @@ impl QueryRouter {
         // The reason that the asking node gets if this task ends without an answer.
         query.shared.open.give_up(Decline::Failed);
         let holder = Arc::clone(keys);
+        let is_own = query.origin() == core.protocol().local_member().id.as_str();
+        let client = if is_own { keys.client_of(query.payload()) } else { None };
         let answer = async move {
             let _permit = permit;
-            let answer = holder.answer(query.payload(), query.origin()).await;
+            let answer = holder.answer(query.payload(), query.origin(), client.as_deref()).await;
             // After an error the asking node sees that the answer is missing.
             let _ = query.respond(answer).await;
         };

@@ -116,8 +116,20 @@ impl Node {
         name: impl Into<String>,
         prune: bool,
     ) -> Result<MemberState, ForceLeaveError> {
-        let id = MemberId(name.into());
-        Ok(self.call(move |core, now| core.force_leave(now, &id, prune)).await??)
+        let (id, client) = (MemberId(name.into()), self.client.clone());
+        let removal = self.call(move |core, now| {
+            let member = id.as_str();
+            let is_listed = core.protocol().record(member).is_some();
+            let removals = core.protocol().stats().removals;
+            let state = core.force_leave(now, &id, prune)?;
+            // The repeated removal of an unlisted member is an error.
+            let is_change = !is_listed || core.protocol().stats().removals > removals;
+            if is_change && let Some(client) = client.as_deref() {
+                tracing::info!(member, prune, client, "member is forced to leave");
+            }
+            Ok(state)
+        });
+        removal.await?
     }
 
     /// Removes a failed member from the cluster and from all lists. This is

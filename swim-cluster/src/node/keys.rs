@@ -146,6 +146,8 @@ impl Node {
         let mut query = Query::new(Query::KEYS);
         (query.payload, query.timeout) = (request.to_payload(), TIMEOUT);
         (query.ack, query.relays) = (false, RELAYS);
+        let holder = self.holder()?;
+        let _noted = self.client.clone().map(|client| holder.note_client(&query.payload, client));
         let mut answers = self.send_query(query).await?;
         let (mut members, mut silent) = (BTreeMap::new(), BTreeMap::new());
         while let Some(reply) = answers.next().await {

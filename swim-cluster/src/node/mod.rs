@@ -75,6 +75,8 @@ pub struct Node {
     pub(crate) context: Arc<NodeContext>,
     pub(crate) commands: mpsc::Sender<Command>,
     pub(crate) outputs: Outputs,
+    /// See [`for_client`](Self::for_client).
+    pub(crate) client: Option<Arc<str>>,
 }
 
 impl fmt::Debug for Node {
@@ -89,6 +91,13 @@ impl fmt::Debug for Node {
 }
 
 impl Node {
+    /// Returns a handle that logs its changes of metadata, encryption keys and members with the name
+    /// of this client of the HTTP API. The node logs them, because the client may not wait.
+    #[doc(hidden)]
+    pub fn for_client(&self, client: Arc<str>) -> Self {
+        Self { client: Some(client), ..self.clone() }
+    }
+
     /// Starts the task of a handler, which ends with the node. `handler` is `None` if that has
     /// stopped already.
     fn spawn_handler(&self, handler: Option<BoxFuture<'static, ()>>) -> JoinHandle<()> {

@@ -22,7 +22,7 @@ pub struct WeakNode {
 impl Node {
     /// Returns a handle that does not keep the node running, for its handlers and other tasks.
     pub fn downgrade(&self) -> WeakNode {
-        let Self { context, commands, outputs } = self.clone();
+        let Self { context, commands, outputs, .. } = self.clone();
         let commands = commands.downgrade();
         WeakNode { context, commands, outputs }
     }
@@ -33,7 +33,7 @@ impl WeakNode {
     pub fn upgrade(&self) -> Option<Node> {
         let Self { context, commands, outputs } = self.clone();
         let commands = commands.upgrade().filter(|commands| !commands.is_closed())?;
-        Some(Node { context, commands, outputs })
+        Some(Node { context, commands, outputs, client: None })
     }
 }
 

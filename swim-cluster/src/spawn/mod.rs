@@ -303,7 +303,7 @@ async fn assemble(
     if let Some(start) = start {
         start.record(&commands);
     }
-    Ok(Node { context, commands, outputs })
+    Ok(Node { context, commands, outputs, client: None })
 }
 
 /// Warns if packets to the advertised address cannot arrive. It is no error, because a proxy on

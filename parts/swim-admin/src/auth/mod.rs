@@ -19,6 +19,7 @@ use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
 use futures_util::StreamExt as _;
+use swim_util::client::Client;
 use swim_util::right::{CHECK_HEADER, Grant, Obstacle, Right, User};
 use tokio::sync::watch;
 
@@ -31,11 +32,13 @@ use foreign_pages::Hosts;
 pub(crate) struct Peer {
     pub(crate) address: Option<IpAddr>,
     pub(crate) user: User,
+    /// The ID of its user, for the log. Only `user` decides the rights.
+    pub(crate) uid: Option<u32>,
 }
 
 impl Peer {
     /// A client that the mode of a Unix socket or a service's own server has let in.
-    pub(crate) const ADMITTED: Self = Self { address: None, user: User::Trusted };
+    pub(crate) const ADMITTED: Self = Self { address: None, user: User::Trusted, uid: None };
 
     pub(crate) fn of(request: &Request) -> Self {
         request.extensions().get().copied().unwrap_or(Self::ADMITTED)
@@ -86,7 +89,9 @@ pub(crate) async fn admit(
     mut request: Request,
     next: Next,
 ) -> Result<Response, ApiError> {
-    if request.headers().contains_key(CHECK_HEADER) {
+    let Peer { address, uid, .. } = Peer::of(&request);
+    let is_check = request.headers().contains_key(CHECK_HEADER);
+    if is_check {
         client.user = User::Unknown(Obstacle::Check);
     }
     renew_tokens(access, &client, request.uri().path() == "/v1/reload").await;
@@ -99,11 +104,12 @@ pub(crate) async fn admit(
     };
     if grant.right == Right::Open && path == PathKind::Protected {
         if client.token.is_some() {
-            access.borrow().refusals.record(Peer::of(&request).address);
+            access.borrow().refusals.record(address);
         }
         return Err(unauthorized());
     }
     request.extensions_mut().insert(grant);
+    request.extensions_mut().insert(Client { uid, address, is_check });
     let mut changes = access.subscribe();
     let mut revoked = Box::pin(async move {
         let is_less =

@@ -14,7 +14,8 @@ use futures_util::FutureExt as _;
 use swim_cluster::diagnostics::Shortage;
 use swim_cluster::internal::ShortageLog;
 use swim_cluster::swim_transport::internal::{BoxFuture, boxed, without_delay};
-use swim_util::right::{Obstacle, User};
+#[cfg(not(target_os = "linux"))]
+use swim_util::right::User;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::sleep;
@@ -126,12 +127,12 @@ struct Users;
 
 #[cfg(not(target_os = "linux"))]
 impl Users {
-    fn new() -> Self {
+    fn new(_has_tokens: bool) -> Self {
         Self
     }
 
-    fn of(&mut self, _: &tokio::net::TcpStream) -> User {
-        User::Trusted
+    fn of(&mut self, _: &tokio::net::TcpStream) -> (User, Option<u32>) {
+        (User::Trusted, None)
     }
 }
 
@@ -139,14 +140,13 @@ impl Socket {
     fn poll_accept(
         &mut self,
         context: &mut Context<'_>,
-        users: &mut Option<Users>,
+        users: &mut Users,
     ) -> Poll<io::Result<Accepted>> {
         match self {
             Self::Tcp(listener) => listener.poll_accept(context).map_ok(|(stream, from)| {
                 without_delay(&stream);
-                let unasked = User::Unknown(Obstacle::NoLookup);
-                let user = users.as_mut().map_or(unasked, |users| users.of(&stream));
-                let peer = Peer { address: Some(from.ip()), user };
+                let (user, uid) = users.of(&stream);
+                let peer = Peer { address: Some(from.ip()), user, uid };
                 #[cfg(target_os = "linux")]
                 let stream = super::vanished::CheckedStream::new(stream);
                 (Box::new(stream) as _, peer)
@@ -156,17 +156,17 @@ impl Socket {
                 self.poll_accept(context, users)
             }
             #[cfg(unix)]
-            Self::Unix { listener, .. } => {
-                listener.poll_accept(context).map_ok(|(it, _)| (Box::new(it) as _, Peer::ADMITTED))
-            }
+            Self::Unix { listener, .. } => listener.poll_accept(context).map_ok(|(stream, _)| {
+                let uid = stream.peer_cred().ok().map(|it| it.uid());
+                (Box::new(stream) as _, Peer { uid, ..Peer::ADMITTED })
+            }),
         }
     }
 }
 
 pub(crate) struct Sockets {
     sockets: Vec<Socket>,
-    /// `None` with tokens, which no reload removes. A search in `/proc` would only cost time.
-    users: Option<Users>,
+    users: Users,
     spare: Option<File>,
     shortages: ShortageLog,
 }
@@ -179,7 +179,8 @@ impl Sockets {
         shortages: ShortageLog,
     ) -> io::Result<Self> {
         let sockets = bound.into_iter().map(BoundSocket::register).collect::<io::Result<_>>()?;
-        let users = access.tokens.is_none().then(Users::new);
+        // No reload removes the tokens.
+        let users = Users::new(access.tokens.is_some());
         Ok(Self { sockets, users, spare: open_spare(), shortages })
     }
 

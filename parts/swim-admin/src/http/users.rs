@@ -25,28 +25,34 @@ pub(super) struct Users {
     own: u32,
     /// The ID that the kernel gives for each user outside of the agent's user namespace.
     unmapped: Option<u32>,
+    /// With tokens, only the log needs the user. That is not worth a search in `/proc`.
+    has_tokens: bool,
 }
 
 impl Users {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(has_tokens: bool) -> Self {
         Self {
+            has_tokens,
             kernel: SockDiag::open().ok(),
             own: geteuid().as_raw(),
             unmapped: unmapped_id(Path::new("/proc")),
         }
     }
 
-    /// Call it at the accept, because a client that has hung up has no user.
-    pub(super) fn of(&mut self, stream: &TcpStream) -> User {
+    /// Returns the user and its ID. Call it at the accept, because a client that has hung up has no
+    /// user.
+    pub(super) fn of(&mut self, stream: &TcpStream) -> (User, Option<u32>) {
         self.kernel = self.kernel.take().or_else(|| SockDiag::open().ok());
-        match self.owner(stream) {
+        let owner = self.owner(stream);
+        let user = match owner {
             Err(obstacle) => User::Unknown(obstacle),
             Ok(id) if id == self.own && Some(id) == self.unmapped => {
                 User::Unknown(Obstacle::Unmapped)
             }
             Ok(id) if id == self.own || id == 0 => User::Trusted,
             Ok(id) => User::Other(id),
-        }
+        };
+        (user, owner.ok().filter(|id| Some(*id) != self.unmapped))
     }
 
     fn owner(&self, stream: &TcpStream) -> Result<u32, Obstacle> {
@@ -69,7 +75,9 @@ impl Users {
     fn find(&self, client: SocketAddr, server: SocketAddr) -> Result<Ownership, Obstacle> {
         let by_netlink =
             |local, peer| Some(self.kernel.as_ref()?.find(local, peer).ok()?.ownership);
-        for find in [&by_netlink as &dyn Fn(_, _) -> _, &tcp_table::find] {
+        let by_table =
+            |local, peer| if self.has_tokens { None } else { tcp_table::find(local, peer) };
+        for find in [&by_netlink as &dyn Fn(_, _) -> _, &by_table] {
             if let Some(socket) = find(client, server) {
                 return Ok(socket);
             }
@@ -130,8 +138,8 @@ mod tests {
                 return skipped("there is no IPv6");
             };
             let (_client, stream) = connect(&listener, client).await;
-            assert_eq!(Users::new().of(&stream), User::Trusted, "{client} to {server}");
-            let without_netlink = Users { kernel: None, ..Users::new() };
+            assert_eq!(Users::new(false).of(&stream).0, User::Trusted, "{client} to {server}");
+            let without_netlink = Users { kernel: None, ..Users::new(false) };
             assert_eq!(without_netlink.owner(&stream), Ok(geteuid().as_raw()), "{client}");
         }
     }
@@ -141,13 +149,14 @@ mod tests {
         if !is_available() {
             return;
         }
-        let (listener, mut users) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Users::new());
+        let (listener, mut users) =
+            (TcpListener::bind("127.0.0.1:0").await.unwrap(), Users::new(false));
         let (mut client, mut stream) = connect(&listener, "127.0.0.1").await;
         client.shutdown().await.unwrap();
         assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
-        assert_eq!(users.of(&stream), User::Trusted);
+        assert_eq!(users.of(&stream).0, User::Trusted);
         drop(client);
-        assert_eq!(users.of(&stream), User::Unknown(Obstacle::HungUp));
+        assert_eq!(users.of(&stream).0, User::Unknown(Obstacle::HungUp));
         assert_eq!(Users { kernel: None, ..users }.owner(&stream), Err(Obstacle::HungUp));
     }
 
@@ -161,7 +170,7 @@ mod tests {
         drop(client);
         stream.read(&mut [0]).await.unwrap_err();
         let _next = reusing(port).connect(server).await.unwrap();
-        assert_eq!(Users::new().of(&stream), User::Unknown(Obstacle::HungUp));
+        assert_eq!(Users::new(false).of(&stream).0, User::Unknown(Obstacle::HungUp));
     }
 
     #[tokio::test]
@@ -171,8 +180,8 @@ mod tests {
         }
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (_client, stream) = connect(&listener, "127.0.0.1").await;
-        let mut users = Users { unmapped: Some(geteuid().as_raw()), ..Users::new() };
-        assert_eq!(users.of(&stream), User::Unknown(Obstacle::Unmapped));
+        let mut users = Users { unmapped: Some(geteuid().as_raw()), ..Users::new(false) };
+        assert_eq!(users.of(&stream), (User::Unknown(Obstacle::Unmapped), None));
     }
 
     #[tokio::test]
@@ -180,7 +189,10 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (server, translated) = (listener.local_addr().unwrap(), ([127, 0, 0, 2], 1).into());
         if is_available() {
-            assert_eq!(Users::new().find(translated, server).err(), Some(Obstacle::Translated));
+            assert_eq!(
+                Users::new(false).find(translated, server).err(),
+                Some(Obstacle::Translated)
+            );
         }
     }
 

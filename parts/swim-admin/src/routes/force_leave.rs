@@ -1,11 +1,12 @@
 //! `POST /v1/force-leave`: removes a failed member from the cluster.
 
-use axum::Json;
 use axum::extract::State;
+use axum::{Extension, Json};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::ForceLeaveError;
 use swim_cluster::swim_core::RemovalError;
+use swim_util::client::Client;
 
 use crate::Shared;
 use crate::body::RequestBody;
@@ -51,9 +52,10 @@ pub(crate) fn describe() -> Operation {
 /// Responds with the previous state of the member, without waiting for other members.
 pub(crate) async fn force_leave(
     State(admin): Shared,
+    Extension(client): Extension<Client>,
     RequestBody(ForceLeaveRequest { name, prune }): RequestBody<ForceLeaveRequest>,
 ) -> Result<Json<ForceLeaveBody>, ApiError> {
-    let result = admin.node.force_leave(name.as_str(), prune).await;
+    let result = admin.node.for_client(client.name()).force_leave(name.as_str(), prune).await;
     let old_state = result.map_err(|error| match error {
         ForceLeaveError::Refused(RemovalError::Oneself) => {
             let message = format!("{name:?} is this agent itself: use swim leave");

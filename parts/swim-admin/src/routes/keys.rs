@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use axum::Json;
 use axum::extract::State;
+use axum::{Extension, Json};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use swim_cluster::keys::{Key, KeyId, KeyReport, KeysError, MemberKeys, Zeroizing};
+use swim_util::client::Client;
 
 use crate::body::SecretBody;
 use crate::error::ApiError;
@@ -151,10 +152,12 @@ pub(crate) fn describe_install() -> Operation {
 /// Adds a key that all members can decrypt with.
 pub(crate) async fn install(
     State(admin): Shared,
+    Extension(client): Extension<Client>,
     SecretBody(InstallRequest { key }): SecretBody<InstallRequest>,
 ) -> Result<Json<ChangeBody>, ApiError> {
     let key = key.parse::<Key>().map_err(|error| ApiError::bad_request(format!("key: {error}")))?;
-    let report = admin.node.install_key(&key).await.map_err(|it| api_error(&admin, it))?;
+    let node = admin.node.for_client(client.name());
+    let report = node.install_key(&key).await.map_err(|it| api_error(&admin, it))?;
     Ok(change_body(key.id(), &report, |keys| keys.holds(key.id())))
 }
 
@@ -167,10 +170,12 @@ pub(crate) fn describe_use() -> Operation {
 /// Makes all members encrypt with a key.
 pub(crate) async fn use_key(
     State(admin): Shared,
+    Extension(client): Extension<Client>,
     SecretBody(request): SecretBody<IdRequest>,
 ) -> Result<Json<ChangeBody>, ApiError> {
     let id = parse_id(&request)?;
-    let report = admin.node.use_key(id, request.force).await.map_err(|it| api_error(&admin, it))?;
+    let node = admin.node.for_client(client.name());
+    let report = node.use_key(id, request.force).await.map_err(|it| api_error(&admin, it))?;
     Ok(change_body(id, &report, |keys| keys.uses(id)))
 }
 
@@ -183,11 +188,12 @@ pub(crate) fn describe_remove() -> Operation {
 /// Removes a key from all members.
 pub(crate) async fn remove(
     State(admin): Shared,
+    Extension(client): Extension<Client>,
     SecretBody(request): SecretBody<IdRequest>,
 ) -> Result<Json<ChangeBody>, ApiError> {
     let id = parse_id(&request)?;
-    let report =
-        admin.node.remove_key(id, request.force).await.map_err(|it| api_error(&admin, it))?;
+    let node = admin.node.for_client(client.name());
+    let report = node.remove_key(id, request.force).await.map_err(|it| api_error(&admin, it))?;
     Ok(change_body(id, &report, |keys| !keys.holds(id)))
 }
 

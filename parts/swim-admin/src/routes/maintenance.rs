@@ -1,9 +1,10 @@
 //! `POST /v1/maintenance`: takes all services of this agent out, or puts them back.
 
-use axum::Json;
 use axum::extract::State;
+use axum::{Extension, Json};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use swim_util::client::Client;
 
 use crate::body::RequestBody;
 use crate::openapi::Operation;
@@ -46,9 +47,11 @@ pub(crate) fn describe() -> Operation {
 
 pub(crate) async fn set(
     State(admin): Shared,
+    Extension(client): Extension<Client>,
     RequestBody(HostMaintenanceRequest { on, reason }): RequestBody<HostMaintenanceRequest>,
 ) -> Result<Json<HostMaintenanceBody>, ApiError> {
-    let result = catalog(&admin)?.set_host_maintenance(reason_to_start(on, &reason)?).await;
+    let catalog = catalog(&admin)?.for_client(client);
+    let result = catalog.set_host_maintenance(reason_to_start(on, &reason)?).await;
     let name = admin.node.name().to_owned();
     Ok(Json(HostMaintenanceBody { name, not_stored: not_stored(result)? }))
 }

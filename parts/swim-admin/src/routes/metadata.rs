@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use axum::Json;
 use axum::extract::State;
+use axum::{Extension, Json};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::swim_core::MetadataError;
 use swim_cluster::{SaveError, UpdateMetadataError};
+use swim_util::client::Client;
 
 use crate::Shared;
 use crate::body::RequestBody;
@@ -55,6 +56,7 @@ pub(crate) fn describe() -> Operation {
 /// Responds with the new metadata.
 pub(crate) async fn change(
     State(admin): Shared,
+    Extension(client): Extension<Client>,
     RequestBody(MetadataRequest { set, remove }): RequestBody<MetadataRequest>,
 ) -> Result<Json<MetadataBody>, ApiError> {
     if let Some(key) = remove.iter().find(|key| set.contains_key(*key)) {
@@ -64,7 +66,8 @@ pub(crate) async fn change(
         return Err(ApiError::bad_request("set: a key must not be empty"));
     }
     let set = set.into_iter().map(|(key, value)| (key, Some(value)));
-    admin.node.patch_metadata(set.chain(remove.iter().map(|key| (key.clone(), None)))).await?;
+    let node = admin.node.for_client(client.name());
+    node.patch_metadata(set.chain(remove.iter().map(|key| (key.clone(), None)))).await?;
     let (returned_by, not_stored) = match admin.node.save().await {
         // An agent that stops stores all changes at the end.
         Ok(()) | Err(SaveError::Stopped(_)) => ("new_value", None),

@@ -1,9 +1,10 @@
 //! `POST /v1/reload`: makes the program read its configuration again.
 
-use axum::Json;
 use axum::extract::{Request, State};
+use axum::{Extension, Json};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use swim_util::client::Client;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::oneshot;
 
@@ -11,8 +12,12 @@ use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::{Shared, body};
 
-/// A request to reload. The agent answers with the result, or with the reason for a rejection.
-pub type ReloadRequest = oneshot::Sender<Result<ReloadBody, String>>;
+/// A request to reload.
+pub struct ReloadRequest {
+    pub client: Client,
+    /// Gets the result, or the reason for a rejection.
+    pub answer: oneshot::Sender<Result<ReloadBody, String>>,
+}
 
 /// Answer to `POST /v1/reload`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -42,13 +47,19 @@ pub(crate) fn describe() -> Operation {
 
 pub(crate) async fn reload(
     State(admin): Shared,
+    Extension(client): Extension<Client>,
     request: Request,
 ) -> Result<Json<ReloadBody>, ApiError> {
     body::discard(request).await?;
     let no_configuration = || ApiError::conflict("only `swim agent` has a configuration to reload");
     let is_leaving = || ApiError::unavailable("the agent is leaving its cluster");
-    let (sender, result) = oneshot::channel();
-    match admin.reload.as_ref().ok_or_else(no_configuration)?.try_send(sender) {
+    let (answer, result) = oneshot::channel();
+    match admin
+        .reload
+        .as_ref()
+        .ok_or_else(no_configuration)?
+        .try_send(ReloadRequest { client, answer })
+    {
         Ok(()) => {}
         Err(TrySendError::Full(_)) => {
             return Err(admin.drop_request("too many reloads are waiting"));

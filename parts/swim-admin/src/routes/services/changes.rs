@@ -5,6 +5,7 @@ use axum::{Extension, Json};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_catalog::{CatalogError, Service, Status};
+use swim_util::client::Client;
 use swim_util::right::Grant;
 
 use super::catalog;
@@ -95,10 +96,11 @@ pub(crate) fn describe_register() -> Operation {
 
 pub(crate) async fn register(
     State(admin): Shared,
+    Extension(client): Extension<Client>,
     LargeBody(service): LargeBody<Service>,
 ) -> Result<Json<IdBody>, ApiError> {
     let id = service.id().to_owned();
-    catalog(&admin)?.register(service).await?;
+    catalog(&admin)?.for_client(client).register(service).await?;
     Ok(Json(IdBody::new(id)))
 }
 
@@ -114,9 +116,10 @@ pub(crate) fn describe_remove() -> Operation {
 
 pub(crate) async fn remove(
     State(admin): Shared,
+    Extension(client): Extension<Client>,
     RequestBody(RemoveRequest { id }): RequestBody<RemoveRequest>,
 ) -> Result<Json<IdBody>, ApiError> {
-    catalog(&admin)?.deregister(&id).await?;
+    catalog(&admin)?.for_client(client).deregister(&id).await?;
     Ok(Json(IdBody::new(id)))
 }
 
@@ -134,12 +137,14 @@ pub(crate) fn describe_maintenance() -> Operation {
 pub(crate) async fn maintenance(
     State(admin): Shared,
     Extension(grant): Extension<Grant>,
+    Extension(client): Extension<Client>,
     RequestBody(MaintenanceRequest { id, on, reason }): RequestBody<MaintenanceRequest>,
 ) -> Result<Json<IdBody>, ApiError> {
-    Needs::from(catalog(&admin)?.right_to_change(&id)).check(grant)?;
+    let catalog = catalog(&admin)?.for_client(client);
+    Needs::from(catalog.right_to_change(&id)).check(grant)?;
     let result = match reason_to_start(on, &reason)? {
-        Some(reason) => catalog(&admin)?.start_maintenance(&id, reason).await,
-        None => catalog(&admin)?.set_maintenance(&id, false).await,
+        Some(reason) => catalog.start_maintenance(&id, reason).await,
+        None => catalog.set_maintenance(&id, false).await,
     };
     Ok(Json(IdBody { id, not_stored: not_stored(result)? }))
 }
