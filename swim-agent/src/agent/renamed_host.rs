@@ -21,8 +21,9 @@ use tracing::{info, warn};
 const MARK_FILE: &str = "machine-id";
 /// The mark of a machine without an ID. Such a directory may be that of another host.
 const UNKNOWN: &[u8] = b"unknown\n";
-/// Longest wait for the move of a directory.
-const MOVE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Longest wait for the search of a directory, and for its move.
+const DISK_TIMEOUT: Duration = Duration::from_secs(30);
+const HANGS: &str = "the disk does not respond";
 
 /// Returns the mark of this machine, which is its ID as described in machine-id(5).
 fn own_mark() -> Vec<u8> {
@@ -37,26 +38,35 @@ fn own_mark() -> Vec<u8> {
 /// Moves the directory of a former host name to `own`, unless that exists.
 ///
 /// # Errors
-/// The directory cannot be moved. A start without it would leave its data behind for good.
+/// The search does not end, or the directory cannot be moved. A start without it would leave its
+/// data behind for good.
 pub(super) async fn take_over(
     own: &Path,
     name: String,
     keyring: Option<PathBuf>,
 ) -> Result<(), String> {
     let (runtime, target) = (Handle::current(), own.to_owned());
+    let exists = timeout(DataDir::HANG, blocking::spawn(&runtime, move || target.exists())).await;
+    // The node reports a disk that hangs, and starts without it.
+    let Ok(Ok(false)) = exists else { return Ok(()) };
+    let target = own.to_owned();
     let search =
         blocking::spawn(&runtime, move || find_former(&target, &own_mark(), keyring.as_deref()));
-    // The node reports a disk that hangs, and starts without it.
-    let Ok(Ok(Some(former))) = timeout(DataDir::HANG, search).await else { return Ok(()) };
+    let Ok(Ok(former)) = timeout(DISK_TIMEOUT, search).await else {
+        return Err(format!(
+            "cannot look for the data of a former host name beside {own:?}: {HANGS}"
+        ));
+    };
+    let Some(former) = former else { return Ok(()) };
     let (path, target) = (former.path().to_owned(), own.to_owned());
     let moving = blocking::spawn(&runtime, move || former.rename(&name, &target));
-    let why = match timeout(MOVE_TIMEOUT, moving).await {
+    let why = match timeout(DISK_TIMEOUT, moving).await {
         Ok(Ok(Ok(()))) => {
             info!("the host has a new name, so the data directory {path:?} is now {own:?}");
             return Ok(());
         }
         Ok(Ok(Err(error))) => error.to_string(),
-        Ok(Err(_)) | Err(_) => "the disk does not respond".to_owned(),
+        Ok(Err(_)) | Err(_) => HANGS.to_owned(),
     };
     Err(format!("cannot take over the data of the former host name in {path:?}: {why}"))
 }
@@ -120,6 +130,23 @@ mod tests {
         fs::create_dir(&path).unwrap();
         fs::write(path.join(MARK_FILE), mark).unwrap();
         path
+    }
+
+    #[cfg(unix)]
+    #[tokio::test(start_paused = true)]
+    async fn slow_search_starts_no_empty_directory() {
+        let place = tempfile::tempdir().unwrap();
+        let (own, pipe) = (place.path().join("new"), place.path().join("old").join(MARK_FILE));
+        fs::create_dir(pipe.parent().unwrap()).unwrap();
+        assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+        let hang = async {
+            // This returns when the search has opened the pipe.
+            let writer = tokio::task::spawn_blocking(|| fs::File::create(pipe)).await;
+            tokio::time::advance(DISK_TIMEOUT).await;
+            writer
+        };
+        let (taken, _writer) = tokio::join!(take_over(&own, "new".to_owned(), None), hang);
+        assert!(taken.unwrap_err().ends_with(HANGS));
     }
 
     #[test]
