@@ -49,6 +49,7 @@ mod location;
 mod member_names;
 mod priority;
 pub mod prometheus;
+mod published_mark;
 mod record;
 mod service;
 mod status;
@@ -75,6 +76,7 @@ pub mod internal {
     pub use crate::catalog::drain::{Drain, DrainRefusal};
     pub use crate::consul::routes::declared_rights;
     pub use crate::local::checks::{Mistake, tls_client};
-    pub use crate::record::{DEPLOY_PREFIX, DEPLOY_RUNS, find_instance};
+    pub use crate::published_mark::PublishedMark;
+    pub use crate::record::find_instance;
     pub use crate::view::listing::{Listing, Listings};
 }

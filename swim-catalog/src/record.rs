@@ -19,11 +19,6 @@ use crate::tagged_address::TaggedAddress;
 
 /// Begins the keys of instances. The ID follows, and the value is JSON.
 pub const KEY_PREFIX: &str = "swim.service/";
-/// Begins the key of a deploy's mark. The service follows, and the value is the reason. The next
-/// deploy finds the member by it, even if a broken version has registered no instance.
-pub const DEPLOY_PREFIX: &str = "swim.deploy/";
-/// The reason of a mark while its deploy runs.
-pub const DEPLOY_RUNS: &str = "deploy in progress";
 /// Maximum bytes of a published reason.
 const MAX_REASON: usize = 200;
 

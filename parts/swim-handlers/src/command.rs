@@ -173,7 +173,7 @@ fn spawn(
 
 /// Waits for a command and returns its output, which is empty unless the trigger is a query.
 /// Processes that it leaves in the background continue. They can write to its output until its
-/// timeout.
+/// timeout, and those of a deploy for ever.
 async fn wait(
     mut running: shell::Running,
     handler: &Handler,
@@ -189,15 +189,23 @@ async fn wait(
         running.terminate().await;
         return Err(io::Error::other("ended after SIGTERM"));
     };
-    if let Some(mut pipe) = pipe {
-        // Background processes may still write to the pipe, and a closed pipe would end them.
-        let timeout = handler.timeout;
-        tokio::spawn(boxed(async move {
-            let _ =
-                time::timeout(timeout, tokio::io::copy(&mut pipe, &mut tokio::io::sink())).await;
-        }));
+    // The children of a failed deploy could overwrite what the next one installs.
+    let is_deploy = handler.drain.is_some();
+    if status.success() || !is_deploy {
+        running.release();
     }
-    running.release();
+    // Background processes may still write to the pipe, and a closed pipe would end them.
+    match pipe {
+        Some(pipe) if is_deploy => shell::keep_reading(pipe),
+        Some(mut pipe) => {
+            let timeout = handler.timeout;
+            tokio::spawn(boxed(async move {
+                let mut sink = tokio::io::sink();
+                let _ = time::timeout(timeout, tokio::io::copy(&mut pipe, &mut sink)).await;
+            }));
+        }
+        None => {}
+    }
     if !status.success() {
         return Err(io::Error::other(format!("ended with {status}")));
     }

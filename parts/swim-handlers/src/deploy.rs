@@ -70,7 +70,8 @@ impl Step<'_> {
         let catalog = catalog.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
         let catalog = catalog.ok_or(NotBegun::Stopping)?;
         let Draining { service, wait } = self.draining;
-        let drain = Drain::begin(&catalog, service).await.map_err(NotBegun::Refused)?;
+        let query = self.handler.only_query().unwrap_or_default();
+        let drain = Drain::begin(&catalog, service, query).await.map_err(NotBegun::Refused)?;
         self.log("took the service out");
         let started = async {
             tokio::select! {

@@ -5,12 +5,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal};
 use serde_json::{Value, json};
 
+use crate::common::process_table::has_ended;
 use crate::common::{
     Agent, LONG_SUSPICIONS, Process, assert_fails, directory, file, handler_table, quoted, read,
-    run, shell_in, shell_until, stdout, succeeded, text, toml_string, until,
+    run, shell_in, shell_until, stderr, stdout, succeeded, text, toml_string, until,
 };
 
 /// Hosts of `web`. Its check passes while the version begins with `v`, and runs only once an hour.
@@ -120,9 +121,11 @@ fn good_version_repairs_a_broken_one() {
 #[test]
 fn failing_check_keeps_the_instance_out() {
     let site = Site::new("deploy-check");
-    let [a] = site.hosts(["a"], "drain_wait = '0s'\ntimeout = '3s'");
+    let other = handler_table("exit 1", "filter = 'query:other'");
+    let [a] = site.hosts(["a"], &format!("drain_wait = '0s'\ntimeout = '3s'\n{other}"));
     assert_fails(&deploy(&a, "echo broken", &[]), 1, "after 3s, and web stays out");
-    assert!(a.ok(&["services"]).contains("maintenance"));
+    assert!(stderr(&a.run(&["maintenance", "off"])).contains("web stays out"));
+    assert_fails(&a.run(&["query", "other", "--timeout=1m"]), 1, "its log has the details");
     a.ok(&["service", "maintenance", "web", "off"]);
     until("it has no mark", || !a.ok(&["services"]).contains("maintenance"));
 }
@@ -152,7 +155,7 @@ fn mark_outlasts_a_killed_agent() {
     });
     a.process.kill();
     let a = site.start("a", &[]);
-    until_states(&a, &["deploy failed: the agent has stopped"]);
+    until("it says why", || a.ok(&["services"]).contains("deploy failed: the agent has stopped"));
     a.until_synced();
     if has_process() {
         assert_fails(&deploy(&a, "echo v3", &[]), 1, "another deploy");
@@ -209,6 +212,25 @@ fn long_output_is_no_failure() {
     a.until_synced();
     succeeded(&deploy(&a, "", &["--batch=1"]));
     assert_fails(&a.run(&["query", "deploy", "--service=wbe"]), 1, "no member has \"wbe\"");
+}
+
+#[test]
+fn background_processes_outlive_only_a_success() {
+    let place = directory("deploy-background");
+    let keys = "filter = 'query:deploy'\ndrain = 'web'\ndrain_wait = '0s'\ntimeout = '5m'";
+    let config = file("deploy-background.toml", &handler_table(&shell_in(&place, "sh"), keys));
+    let mut a = Agent::start("a", &["--config", &config]);
+    a.ok(&["service", "add", "web", "--port=80"]);
+    until_states(&a, &["passing"]);
+    a.until_synced();
+    let server = format!("({}; echo up && touch wrote) & echo $! > id", shell_until("[ -e go ]"));
+    assert_fails(&deploy(&a, &format!("{server}; exit 1"), &[]), 1, "web stays out");
+    let id = Pid::from_raw(read(&place.join("id")).trim().parse().unwrap()).unwrap();
+    until("it has ended", || has_ended(id));
+    succeeded(&deploy(&a, &server, &[]));
+    a.process.kill();
+    touch(&place.join("go"));
+    until("it can still write", || place.join("wrote").exists());
 }
 
 #[test]

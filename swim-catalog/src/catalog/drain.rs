@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::Catalog;
 use crate::error::CatalogError;
 use crate::local::storage::Mark;
+use crate::published_mark::PublishedMark;
 use crate::view::certainty::{Certainty, Scope, certainty};
 use crate::view::listing::Listing;
 
@@ -42,39 +43,52 @@ pub struct Drain {
     catalog: Catalog,
     /// In lower case.
     service: String,
+    query: String,
     /// The mark of a deploy that has failed before.
     former: Option<Mark>,
+    /// Such a service cannot be updated without an outage. It is decided once, because a host that
+    /// leaves during the step is a reason to stop.
+    has_no_other_host: bool,
 }
 
-/// The other instances of a service, as this member sees them.
-#[derive(Debug, Clone, Copy)]
-struct Others {
-    /// One is healthy, on a member that is not suspected and whose status arrives.
-    has_healthy: bool,
-    /// One exists, on a live or a dead member.
-    has_any: bool,
-    is_view_partial: bool,
+/// Returns true if no other live or dead member has an instance or a mark, and that is known.
+fn has_no_other_host(catalog: &Catalog, service: &str) -> bool {
+    let (own, key) = (catalog.node().name(), format!("{}{service}", PublishedMark::PREFIX));
+    let copies = catalog.node().kv().all();
+    let marked = copies.iter().filter(|(_, keys)| keys.get(&key).is_some());
+    let index = catalog.index();
+    let (live, dead) = (index.instances(service), index.dead.listings(Some(service)));
+    let hosts = live.iter().chain(dead.iter()).map(Listing::member);
+    hosts.chain(marked.map(|(member, _)| member)).all(|member| member == own)
+        && certainty(&index, Scope::Service(service)) == Certainty::Known
 }
 
-impl Others {
-    /// A service with only one host cannot be updated without an outage.
-    fn can_spare_own_instance(self) -> bool {
-        self.has_healthy || !self.has_any && !self.is_view_partial
-    }
-}
-
-fn failed(why: &str) -> Mark {
-    Mark { reason: format!("deploy failed: {why}"), ..Mark::default() }
+/// An instance counts only if its member is not suspected, and its latest status arrives.
+fn has_other_healthy_instance(catalog: &Catalog, service: &str) -> bool {
+    let (members, index) = (catalog.node().members(), catalog.index());
+    let is_reliable = |member: &str| {
+        members.views().get(member).is_some_and(|it| it.state() == MemberState::Alive)
+            && !index.stale_members.contains_key(member)
+    };
+    let instances = index.instances(service);
+    let mut healthy = instances.iter().filter(|it| it.is_healthy()).map(Listing::member);
+    healthy.any(|member| member != catalog.node().name() && is_reliable(member))
 }
 
 impl Drain {
     /// Marks all present and future instances of a service on this host as out.
-    pub async fn begin(catalog: &Catalog, service: &str) -> Result<Self, DrainRefusal> {
+    pub async fn begin(
+        catalog: &Catalog,
+        service: &str,
+        query: &str,
+    ) -> Result<Self, DrainRefusal> {
         let (sources, service) = (&catalog.0.sources, service.to_ascii_lowercase());
         if !sources.reserve_for_deploy(&service) {
             return Err(DrainRefusal::Deploying);
         }
-        let mut drain = Self { catalog: catalog.clone(), service, former: None };
+        let (query, has_no_other_host) = (query.to_owned(), has_no_other_host(catalog, &service));
+        let mut drain =
+            Self { catalog: catalog.clone(), service, query, former: None, has_no_other_host };
         drain.former = sources.mark(&drain.service).map_err(DrainRefusal::NotMarked)?;
         if let Some((id, start)) = drain.former.as_ref().and_then(|it| it.process)
             && start_of_process(id) == Some(start)
@@ -97,23 +111,9 @@ impl Drain {
     fn takes_last_instance(&self) -> bool {
         let registry = &self.catalog.0.sources.registry;
         let had_clients = self.former.is_none() && registry.is_healthy_without_mark(&self.service);
-        had_clients && !self.others().can_spare_own_instance()
-    }
-
-    fn others(&self) -> Others {
-        let (members, index) = (self.catalog.node().members(), self.catalog.index());
-        let is_other = |it: &&Listing| it.member() != self.catalog.node().name();
-        let is_reliable = |it: &Listing| {
-            let state = members.views().get(it.member()).map(|member| member.state());
-            state == Some(MemberState::Alive) && !index.stale_members.contains_key(it.member())
-        };
-        let (live, dead) =
-            (index.instances(&self.service), index.dead.listings(Some(&self.service)));
-        Others {
-            has_healthy: live.iter().filter(is_other).any(|it| it.is_healthy() && is_reliable(it)),
-            has_any: live.iter().chain(dead.iter()).any(|it| is_other(&it)),
-            is_view_partial: certainty(&index, Scope::Service(&self.service)) != Certainty::Known,
-        }
+        had_clients
+            && !self.has_no_other_host
+            && !has_other_healthy_instance(&self.catalog, &self.service)
     }
 
     /// Gives the load balancers this time to drop the instances.
@@ -167,7 +167,7 @@ impl Drain {
 
     /// Keeps the service out, with a reason that all clients may read.
     pub async fn fail(self, why: &str) {
-        self.leave(Some(failed(why))).await;
+        self.leave(Some(self.failed(why))).await;
     }
 
     /// Leaves the service as it was before, because the command has not begun.
@@ -176,7 +176,19 @@ impl Drain {
     }
 
     async fn mark_as_running(&self, process: Option<(u32, u64)>) -> Result<(), CatalogError> {
-        self.set_mark(Some(Mark { process, ..failed("the agent has stopped") }), true).await
+        let why = match process {
+            Some((id, _)) => format!("the agent has stopped, and its command was process {id}"),
+            None => "the agent has stopped".to_owned(),
+        };
+        self.set_mark(Some(Mark { process, ..self.failed(&why) }), true).await
+    }
+
+    fn failed(&self, why: &str) -> Mark {
+        Mark {
+            query: self.query.clone(),
+            reason: format!("deploy failed: {why}"),
+            ..Mark::default()
+        }
     }
 
     async fn leave(&self, mark: Option<Mark>) {
@@ -193,20 +205,5 @@ impl Drain {
 impl Drop for Drain {
     fn drop(&mut self) {
         self.catalog.0.sources.release_from_deploy(&self.service);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Others;
-
-    #[test]
-    fn only_host_needs_a_whole_view() {
-        let can_spare = |has_healthy, has_any, is_view_partial| {
-            Others { has_healthy, has_any, is_view_partial }.can_spare_own_instance()
-        };
-        assert!(can_spare(true, true, false) && can_spare(true, true, true));
-        assert!(can_spare(false, false, false));
-        assert!(!can_spare(false, false, true) && !can_spare(false, true, false));
     }
 }

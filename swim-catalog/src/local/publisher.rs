@@ -9,7 +9,8 @@ use std::sync::Arc;
 use swim_cluster::Node;
 use swim_cluster::kv::{Batch, KvError};
 
-use crate::record::{DEPLOY_PREFIX, Reason, encode, key};
+use crate::published_mark::PublishedMark;
+use crate::record::{Reason, encode, key};
 use crate::service::Service;
 use crate::status::Status;
 
@@ -63,11 +64,11 @@ impl Publisher {
     pub(crate) async fn write_mark(
         &self,
         service: &str,
-        reason: Option<String>,
+        mark: Option<PublishedMark>,
     ) -> Result<(), KvError> {
-        let key = format!("{DEPLOY_PREFIX}{service}");
-        let change = |batch: &mut Batch| match reason {
-            Some(reason) => batch.set(key, reason),
+        let key = format!("{}{service}", PublishedMark::PREFIX);
+        let change = |batch: &mut Batch| match mark {
+            Some(mark) => batch.set(key, serde_json::to_vec(&mark).expect("its fields are text")),
             None => batch.remove(key),
         };
         self.node.kv().update(change).await.map(drop)

@@ -25,7 +25,7 @@ fn out(reason: &str) -> (Status, String) {
 }
 
 async fn refusal(catalog: &Catalog) -> Option<DrainRefusal> {
-    match Drain::begin(catalog, "web").await {
+    match Drain::begin(catalog, "web", "q").await {
         Ok(drain) => drain.undo().await,
         Err(refusal) => return Some(refusal),
     }
@@ -67,7 +67,7 @@ async fn dead_host_is_another_host() {
 #[tokio::test(start_paused = true)]
 async fn wait_ends_with_the_last_other_instance() {
     let (_nodes, catalogs) = cluster(&Network::new(), 2).await;
-    let drain = Drain::begin(&catalogs[0], "web").await.unwrap();
+    let drain = Drain::begin(&catalogs[0], "web", "q").await.unwrap();
     until(|| healthy(&catalogs[1]) == ["n2"]).await;
     catalogs[1].report("web", Err(String::new())).unwrap();
     let waited = timeout(SECOND, drain.wait(60 * SECOND)).await;
@@ -77,12 +77,44 @@ async fn wait_ends_with_the_last_other_instance() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn wait_ends_when_the_other_host_leaves() {
+    let (nodes, catalogs) = cluster(&Network::new(), 2).await;
+    let drain = Drain::begin(&catalogs[0], "web", "q").await.unwrap();
+    nodes[1].leave().await.unwrap();
+    assert_eq!(drain.wait(60 * SECOND).await, Err(DrainRefusal::LastInstance));
+}
+
+#[tokio::test(start_paused = true)]
+async fn marked_host_without_instance_is_another_host() {
+    let (_nodes, catalogs) = cluster(&Network::new(), 2).await;
+    Drain::begin(&catalogs[1], "web", "q").await.unwrap().fail("why").await;
+    catalogs[1].deregister("web").await.unwrap();
+    until(|| catalogs[0].instances("web").len() == 1).await;
+    assert_eq!(refusal(&catalogs[0]).await, Some(DrainRefusal::LastInstance));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_host_needs_a_whole_view() {
+    let (nodes, catalogs) = cluster(&Network::new(), 4).await;
+    for catalog in &catalogs[1..] {
+        catalog.deregister("web").await.unwrap();
+    }
+    until(|| healthy(&catalogs[0]) == ["n1"]).await;
+    assert_eq!(refusal(&catalogs[0]).await, None);
+    for node in &nodes[1..] {
+        node.abort().await;
+    }
+    until(|| catalogs[0].summary().stale).await;
+    assert_eq!(refusal(&catalogs[0]).await, Some(DrainRefusal::LastInstance));
+}
+
+#[tokio::test(start_paused = true)]
 async fn one_step_runs_at_a_time() {
     let catalog = alone().await;
-    let drain = Drain::begin(&catalog, "WEB").await.unwrap();
+    let drain = Drain::begin(&catalog, "WEB", "q").await.unwrap();
     assert_eq!(refusal(&catalog).await, Some(DrainRefusal::Deploying));
     assert_eq!(refusal(&catalog).await, Some(DrainRefusal::Deploying));
-    assert!(Drain::begin(&catalog, "db").await.is_ok());
+    assert!(Drain::begin(&catalog, "db", "q").await.is_ok());
     drop(drain);
     assert_eq!(refusal(&catalog).await, None);
 }
@@ -92,18 +124,18 @@ async fn only_later_results_confirm_a_version() {
     let (catalog, mut web) = (alone().await, web("web"));
     web.checks.push(Check::ttl(3_600 * SECOND));
     web.checks[0].failures = Some(3);
-    let drain = Drain::begin(&catalog, "web").await.unwrap();
+    let drain = Drain::begin(&catalog, "web", "q").await.unwrap();
     let confirm = || drain.confirm(Instant::now() + 10 * SECOND);
     assert_eq!(confirm().await.unwrap_err(), "the service has no instance");
     catalog.register(web).await.unwrap();
     catalog.report("web", Ok(String::new())).unwrap();
-    assert_eq!(confirm().await.unwrap_err(), "the check ttl has no new result");
+    assert_eq!(confirm().await.unwrap_err(), "the check ttl of web has no new result");
 
     let mut confirmed = pin!(confirm());
     assert!(timeout(SECOND, &mut confirmed).await.is_err());
     // The status stays `passing`, because of the threshold.
     catalog.report("web", Err("secret".to_owned())).unwrap();
-    assert_eq!(confirmed.await.unwrap_err(), "the check ttl fails");
+    assert_eq!(confirmed.await.unwrap_err(), "the check ttl of web fails");
 
     let mut confirmed = pin!(confirm());
     assert!(timeout(SECOND, &mut confirmed).await.is_err());
@@ -116,7 +148,7 @@ async fn mark_covers_new_instances_and_suspends_removal() {
     let (catalog, mut web) = (alone().await, web("new"));
     web.checks.push(Check::ttl(SECOND));
     web.checks[0].remove_after = Some(60 * SECOND);
-    let drain = Drain::begin(&catalog, "web").await.unwrap();
+    let drain = Drain::begin(&catalog, "web", "q").await.unwrap();
     catalog.register(web).await.unwrap();
     assert_eq!(state(&catalog, "new"), out("deploy in progress"));
     drain.fail("why").await;
@@ -134,12 +166,12 @@ async fn mark_and_maintenance_are_separate() {
     let catalog = alone().await;
     catalog.register(web("a")).await.unwrap();
     catalog.start_maintenance("a", "bad RAM").await.unwrap();
-    Drain::begin(&catalog, "web").await.unwrap().fail("why").await;
+    Drain::begin(&catalog, "web", "q").await.unwrap().fail("why").await;
     assert_eq!(state(&catalog, "a"), out("bad RAM; deploy failed: why"));
-    Drain::begin(&catalog, "web").await.unwrap().succeed().await;
+    Drain::begin(&catalog, "web", "q").await.unwrap().succeed().await;
     assert_eq!(state(&catalog, "a"), out("bad RAM"));
 
-    let drain = Drain::begin(&catalog, "web").await.unwrap();
+    let drain = Drain::begin(&catalog, "web", "q").await.unwrap();
     catalog.set_maintenance("a", false).await.unwrap();
     assert_eq!(state(&catalog, "a"), out("deploy in progress"));
     drain.succeed().await;
@@ -149,7 +181,7 @@ async fn mark_and_maintenance_are_separate() {
 #[tokio::test(start_paused = true)]
 async fn mark_without_instance_ends_by_its_name() {
     let catalog = alone().await;
-    Drain::begin(&catalog, "web").await.unwrap().fail("why").await;
+    Drain::begin(&catalog, "web", "q").await.unwrap().fail("why").await;
     catalog.set_maintenance("web", false).await.unwrap();
     catalog.register(web("a")).await.unwrap();
     assert_eq!(state(&catalog, "a").0, Status::Passing);

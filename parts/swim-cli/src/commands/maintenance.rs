@@ -54,7 +54,11 @@ pub(crate) fn run(Args { switch, reason, client }: &Args) -> Result<(), Failure>
     let answer = client.post("/v1/maintenance", &HostMaintenanceRequest { on, reason })?;
     let text = |body: &HostMaintenanceBody| format!("{} {}", switch.done(), printable(&body.name));
     answer.print(text)?;
-    warn_if_not_stored(answer.parse::<HostMaintenanceBody>()?.not_stored);
+    let HostMaintenanceBody { name, not_stored } = answer.parse()?;
+    warn_if_not_stored(not_stored);
+    if !on {
+        super::deploy_marks::warn_of_marks(client, &name);
+    }
     Ok(())
 }
 

@@ -4,6 +4,8 @@
 
 mod completions;
 mod debug;
+#[cfg(feature = "catalog")]
+mod deploy_marks;
 mod event;
 pub(crate) mod event_line;
 mod force_leave;

@@ -334,9 +334,12 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     warn_if_not_stored(answer.parse::<IdBody>()?.not_stored);
     if matches!(args.command, ServiceCommand::Maintenance { switch: Switch::Off, .. })
         && let Ok(info) = client.get("/v1/info", &[]).and_then(|it| it.parse::<InfoBody>())
-        && info.maintenance.is_some()
     {
-        output::failure::print_stderr("the host stays in maintenance until `swim maintenance off`");
+        if info.maintenance.is_some() {
+            let note = "the host stays in maintenance until `swim maintenance off`";
+            output::failure::print_stderr(note);
+        }
+        super::deploy_marks::warn_of_marks(client, &info.name);
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::process::Stdio;
 
 use swim_util::shell::command;
-use tokio::process::{ChildStderr, ChildStdout};
+use tokio::process::ChildStdout;
 
 /// Returns whether a character must not be in the value of a variable.
 pub(crate) fn is_barred(char: char) -> bool {
@@ -22,11 +22,11 @@ pub(crate) async fn read_rest(pipe: &mut ChildStdout, output: &mut Vec<u8>, limi
     }
 }
 
-/// Leaves a process behind that discards the standard error of a command. Its background processes
-/// would otherwise get SIGPIPE. The process ends with the last of them.
-pub(crate) fn keep_reading(pipe: ChildStderr) {
+/// Leaves a process behind that discards an output of a command. Its background processes would
+/// otherwise get SIGPIPE. The process ends with the last of them.
+pub(crate) fn keep_reading(pipe: impl TryInto<Stdio>) {
     // After an error, only those processes are worse off.
-    if let Ok(pipe) = pipe.into_owned_fd() {
+    if let Ok(pipe) = pipe.try_into() {
         let _ = command("exec cat").stdin(pipe).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
     }
 }

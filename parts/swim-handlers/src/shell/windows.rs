@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt as _;
-use tokio::process::{ChildStderr, ChildStdout};
+use tokio::process::ChildStdout;
 use tokio::time;
 
 /// Time limit for the rest of the output, which a background process can keep open.
@@ -26,4 +26,4 @@ pub(crate) async fn read_rest(pipe: &mut ChildStdout, output: &mut Vec<u8>, limi
 }
 
 /// Does nothing, because a closed pipe ends no process on Windows.
-pub(crate) fn keep_reading(_pipe: ChildStderr) {}
+pub(crate) fn keep_reading<P>(_pipe: P) {}

@@ -4,6 +4,7 @@ use swim_cluster::internal::lock;
 use swim_cluster::kv::KvError;
 
 use super::Registry;
+use crate::published_mark::PublishedMark;
 
 impl Registry {
     /// Sets or ends the mark on all present and future instances of a service.
@@ -33,11 +34,10 @@ impl Registry {
     }
 
     /// Publishes the mark of a service as a key of its own, or removes that key.
-    pub(crate) async fn publish_mark(&self, service: &str) {
+    pub(crate) async fn publish_mark(&self, service: &str, mark: Option<PublishedMark>) {
         let publisher = self.publisher.lock().await;
-        let reason = lock(&self.marks).get(service).cloned();
         // The instances have their status without it.
-        if let Err(error) = publisher.write_mark(service, reason).await {
+        if let Err(error) = publisher.write_mark(service, mark).await {
             tracing::debug!("the mark of a deploy is not published: {error}");
         }
     }
@@ -72,14 +72,16 @@ impl Registry {
         if instances.peek().is_none() {
             return Some("the service has no instance".to_owned());
         }
-        instances.flat_map(|it| &it.monitors).find_map(|monitor| {
+        let ids = instances.map(|it| (it.service.id(), &it.monitors));
+        let mut checks = ids.flat_map(|(id, monitors)| monitors.iter().map(move |it| (id, it)));
+        checks.find_map(|(id, monitor)| {
             let problem = match (monitor.last_result(), monitor.status()) {
                 (None, _) => "has no new result",
                 (Some(result), status) if !result.is_healthy() || !status.is_healthy() => "fails",
                 _ => return None,
             };
             let name = monitor.plan.labels.name.as_deref().unwrap_or(monitor.plan.kind());
-            Some(format!("the check {name:.60} {problem}"))
+            Some(format!("the check {name:.50} of {id:.50} {problem}"))
         })
     }
 }

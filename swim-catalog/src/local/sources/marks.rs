@@ -7,7 +7,6 @@ use swim_cluster::internal::lock;
 use super::Sources;
 use crate::error::CatalogError;
 use crate::local::storage::Mark;
-use crate::record::DEPLOY_RUNS;
 
 impl Sources {
     /// Reserves a service for one step of a deploy. Returns false if it is reserved already.
@@ -39,9 +38,10 @@ impl Sources {
     ) -> Result<(), CatalogError> {
         let published = {
             let _applying = self.applying.lock().await;
-            let shown = mark.as_ref().map(|it| if is_running { DEPLOY_RUNS } else { &it.reason });
-            let published = self.registry.set_mark(&service, shown.map(str::to_owned)).await;
-            self.registry.publish_mark(&service).await;
+            let shown = mark.as_ref().map(|it| it.to_published(is_running));
+            let reason = shown.as_ref().map(|it| it.reason.clone());
+            let published = self.registry.set_mark(&service, reason).await;
+            self.registry.publish_mark(&service, shown).await;
             // The node may have stopped, and the next start must still know how the step has ended.
             let marks = &mut lock(&self.lists).stored.marks;
             match mark {
@@ -67,7 +67,7 @@ impl Sources {
             service
         };
         self.registry.set_mark(&service, None).await?;
-        self.registry.publish_mark(&service).await;
+        self.registry.publish_mark(&service, None).await;
         Ok(true)
     }
 }

@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use crate::published_mark::{DEPLOY_RUNS, PublishedMark};
+
 /// The key at the top of `services.extended.json`. It has a list, because the keys of an object
 /// would be salvaged as services.
 const KEY: &str = "deploys";
@@ -19,6 +21,8 @@ pub(crate) type Marks = BTreeMap<String, Mark>;
 /// Keeps all instances of one service on this host out of the answers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Mark {
+    /// The name of the query that has begun the deploy.
+    pub(crate) query: String,
     /// The reason that applies once no deploy runs.
     pub(crate) reason: String,
     /// The IDs that it covers. They are current only in the files.
@@ -26,6 +30,13 @@ pub(crate) struct Mark {
     /// The ID and the start of the command's process, which outlives a killed agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) process: Option<(u32, u64)>,
+}
+
+impl Mark {
+    pub(crate) fn to_published(&self, is_running: bool) -> PublishedMark {
+        let reason = if is_running { DEPLOY_RUNS } else { &self.reason };
+        PublishedMark { query: self.query.clone(), reason: reason.to_owned() }
+    }
 }
 
 #[derive(Serialize, Deserialize)]

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 use super::order::{Size, next_batch};
 use super::outcome::Outcome;
-use super::targets::Targets;
+use super::targets::{self, Targets};
 use super::{Filters, print_line, send, service};
 use crate::client::{Client, Format};
 use crate::output;
@@ -84,7 +84,8 @@ fn send_batches(
 ) -> Result<(), Failure> {
     for number in 1.. {
         // A batch can take minutes, in which members and their health change.
-        let departed = Targets::departed(client)?;
+        let skipped = lock(progress).waiting.skipped.clone();
+        let departed = targets::departed(client, &skipped)?;
         let healthy = service.map(|name| service::healthy_hosts(client, name)).transpose()?;
         {
             let mut progress = lock(progress);
@@ -106,7 +107,7 @@ fn send_batches(
             if progress.is_over { Ok(()) } else { print_line(client.format, line, text) }
         })?;
         let failed = lock(progress).last_batch.failed_handlers();
-        let reasons = service::failures(client, service, &failed);
+        let reasons = service::failures(client, &request.name, service.is_some(), &failed);
         let last_batch = &mut lock(progress).last_batch;
         last_batch.explain(reasons);
         last_batch.result()?;

@@ -105,7 +105,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         return batches::run(client, request, filters, size);
     }
     if filters.service.is_none() && filters.skip.is_empty() {
-        let (outcome, queried) = query_once(client, &request, None)?;
+        let (outcome, queried) = query_once(client, &request, false)?;
         report_not_queried(filters, &queried)?;
         return outcome.result();
     }
@@ -117,7 +117,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         return Err(Failure::Failed(why));
     }
     request.nodes = targets.live.iter().cloned().collect();
-    let (outcome, _) = query_once(client, &request, filters.service.as_deref())?;
+    let (outcome, _) = query_once(client, &request, filters.service.is_some())?;
     if !targets.skipped.is_empty() {
         failure::print_stderr(&format!("skipped: {}", targets.skipped_text()));
     }
@@ -128,7 +128,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
 fn query_once(
     client: &Client,
     request: &QueryRequest,
-    service: Option<&str>,
+    is_for_service: bool,
 ) -> Result<(Outcome, BTreeSet<String>), Failure> {
     // With `--meta`, a named member need not be addressed.
     let mut outcome = Outcome::new(if request.meta.is_empty() { &request.nodes } else { &[] });
@@ -141,7 +141,8 @@ fn query_once(
         print_line(client.format, line, text)
     })?;
     outcome.unanswered.retain(|_, why| !why.is_without_handler());
-    outcome.explain(service::failures(client, service, &outcome.failed_handlers()));
+    let failed = outcome.failed_handlers();
+    outcome.explain(service::failures(client, &request.name, is_for_service, &failed));
     Ok((outcome, queried))
 }
 
@@ -248,7 +249,7 @@ fn reason_text(reason: &str) -> Cow<'_, str> {
         "none" => "no handler, or no output of the handler".into(),
         "busy" => "too many queries are waiting, or the member is leaving".into(),
         "failed" => "its handler failed".into(),
-        "deploying" => "another deploy of the service runs there".into(),
+        "deploying" => "another deploy, or its command, still runs there".into(),
         "last_instance" => "it has the last healthy instance of the service".into(),
         other => output::printable(other),
     }

@@ -13,7 +13,8 @@ pub(super) use hosts as healthy_hosts;
 
 pub(super) fn failures(
     _: &Client,
-    _: Option<&str>,
+    _: &str,
+    _: bool,
     _: &BTreeSet<String>,
 ) -> BTreeMap<String, String> {
     BTreeMap::new()

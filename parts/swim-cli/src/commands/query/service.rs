@@ -4,13 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use swim_admin::routes::kv::{EntriesBody, EntryBody};
 use swim_admin::routes::services::{InstanceBody, ServicesBody};
-use swim_catalog::internal::{DEPLOY_PREFIX, DEPLOY_RUNS};
 
 use crate::client::Client;
+use crate::commands::deploy_marks;
 use crate::output::failure::Failure;
-use crate::output::printable;
 
 /// Time for which the reason of a failure may arrive after the reply of its member.
 const REASON_TIME: Duration = Duration::from_secs(2);
@@ -24,19 +22,13 @@ fn members(instances: impl Iterator<Item = InstanceBody>) -> BTreeSet<String> {
     instances.map(|it| it.instance.member).collect()
 }
 
-/// Returns the marks of one service or of all. It fails until the agent has fetched all keys.
-fn marks(client: &Client, service: Option<&str>) -> Result<Vec<EntryBody>, Failure> {
-    let prefix = format!("{DEPLOY_PREFIX}{}", service.unwrap_or_default().to_ascii_lowercase());
-    let body: EntriesBody = client.get("/v1/kv", &[("prefix", prefix.clone())])?.parse()?;
-    Ok(body.entries.into_iter().filter(|it| service.is_none() || it.key == prefix).collect())
-}
-
 /// Returns the live and dead members with an instance, or with the mark of a deploy.
 ///
 /// # Errors
 /// There is none.
 pub(super) fn hosts(client: &Client, service: &str) -> Result<BTreeSet<String>, Failure> {
-    let marked = marks(client, Some(service))?.into_iter().map(|it| it.member);
+    let marks = deploy_marks::list(client)?.into_iter();
+    let marked = marks.filter(|it| it.service.eq_ignore_ascii_case(service)).map(|it| it.member);
     let ServicesBody { instances, other_instances, on_dead_members, .. } = list(client, service)?;
     let mut hosts = members(instances.into_iter().chain(other_instances).chain(on_dead_members));
     hosts.extend(marked);
@@ -52,10 +44,12 @@ pub(super) fn healthy_hosts(client: &Client, service: &str) -> Result<BTreeSet<S
     Ok(members(instances.into_iter().chain(other_instances).filter(|it| it.instance.is_healthy())))
 }
 
-/// Returns what the marks of these members say about the failures of their handlers.
+/// Returns what the marks of these members say about the failure of a query. If it was sent to the
+/// hosts of a service, each of them probably has a mark.
 pub(super) fn failures(
     client: &Client,
-    service: Option<&str>,
+    query: &str,
+    is_for_service: bool,
     failed: &BTreeSet<String>,
 ) -> BTreeMap<String, String> {
     if failed.is_empty() {
@@ -64,17 +58,12 @@ pub(super) fn failures(
     let deadline = Instant::now() + REASON_TIME;
     loop {
         // The failures are reported without their reasons then.
-        let marks = marks(client, service).unwrap_or_default();
-        let (running, ended): (Vec<_>, Vec<_>) = marks
-            .into_iter()
-            .filter(|it| failed.contains(&it.member))
-            .partition(|it| it.value.as_deref() == Some(DEPLOY_RUNS));
-        let reasons = BTreeMap::from_iter(ended.into_iter().map(|it| {
-            let (service, reason) =
-                (it.key.trim_start_matches(DEPLOY_PREFIX), it.value.unwrap_or_default());
-            (it.member, format!("{}, and {} stays out", printable(&reason), printable(service)))
-        }));
-        let is_awaited = !running.is_empty() || service.is_some() && reasons.len() < failed.len();
+        let mut marks = deploy_marks::list(client).unwrap_or_default();
+        marks.retain(|it| it.mark.query == query && failed.contains(&it.member));
+        let ended = marks.iter().filter(|it| !it.mark.is_running());
+        let reasons = BTreeMap::from_iter(ended.map(|it| (it.member.clone(), it.text())));
+        let is_awaited = reasons.len() < failed.len()
+            && (is_for_service || marks.iter().any(|it| it.mark.is_running()));
         if !is_awaited || Instant::now() >= deadline {
             return reasons;
         }

@@ -34,6 +34,23 @@ fn states(
     Ok((body.members.into_iter().map(|it| (it.name, it.state)).collect(), body.awaited_members))
 }
 
+/// Returns the state of each member that is dead or has left, and of each `skipped` one that is no
+/// longer listed.
+pub(super) fn departed(
+    client: &Client,
+    skipped: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>, Failure> {
+    let mut departed = states(client, &["dead", "left"].map(|it| ("state", it.to_owned())))?.0;
+    let mut changed = skipped.clone();
+    changed.retain(|name, why| why != SKIP && !departed.contains_key(name));
+    // The whole list is large, and rarely needed.
+    if !changed.is_empty() {
+        let listed = states(client, &[])?.0;
+        departed.extend(changed.into_iter().filter(|(name, _)| !listed.contains_key(name)));
+    }
+    Ok(departed)
+}
+
 impl Targets {
     /// # Errors
     /// A name is unknown, or no live member matches.
@@ -92,12 +109,7 @@ impl Targets {
         targets
     }
 
-    /// Returns the state of each member that is dead or has left.
-    pub(super) fn departed(client: &Client) -> Result<BTreeMap<String, String>, Failure> {
-        Ok(states(client, &["dead", "left"].map(|state| ("state", state.to_owned())))?.0)
-    }
-
-    /// Skips the members that have [departed](Self::departed), and takes those that are back.
+    /// Skips the members that have [`departed`], and takes those that are back.
     pub(super) fn follow(&mut self, mut departed: BTreeMap<String, String>) {
         let absent = self.skipped.extract_if(.., |_, why| why != SKIP);
         let waiting = Vec::from_iter(absent.map(|(name, _)| name));
