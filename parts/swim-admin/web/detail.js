@@ -4,6 +4,7 @@
 import { ErrorResponse, getJson } from './api.js';
 import { byId, el, patch, printable, setText } from './dom.js';
 import { describeServiceEvent, eventKey, eventMark, fold, reasonElement, timeElement } from './events.js';
+import { Folds } from './folds.js';
 import * as format from './format.js';
 import { rowOfMember, worstFirst } from './instances.js';
 import { enterMemberUrl, leaveMemberUrl, memberInUrl } from './route.js';
@@ -13,8 +14,6 @@ import { stateOf } from './table.js';
 /** Number of keys that the dialog shows, and of characters of each value. */
 const MAX_KEYS = 100;
 const MAX_VALUE = 200;
-/** Number of instances that the dialog shows. */
-const MAX_INSTANCES = 100;
 
 export class Detail {
   /**
@@ -25,6 +24,9 @@ export class Detail {
     this.eventsOf = eventsOf;
     this.onToggle = onToggle;
     this.name = null;
+    /** The last answers about that member. */
+    this.answers = null;
+    this.folds = new Folds(byId('detail-body'), () => this.show());
     this.dialog = byId('detail');
     byId('detail-close').addEventListener('click', () => this.dialog.close());
     this.dialog.addEventListener('close', () => this.onClosed());
@@ -58,6 +60,7 @@ export class Detail {
       this.dialog.close();
       return;
     }
+    this.folds.reset();
     setText(byId('detail-name'), printable(name));
     byId('detail-body').replaceChildren(el('p', { class: 'muted' }, 'Loading.'));
     if (!this.dialog.open) this.dialog.showModal();
@@ -78,12 +81,18 @@ export class Detail {
     const { name } = this;
     const [details, keys] = await Promise.all([loadMember(name), loadKeys(name)]);
     if (this.name !== name) return;
-    patch(byId('detail-body'), details === null ? [notice('This agent knows no member with this name.')]
-      : sections(name, details, keys, this.eventsOf(name)));
+    this.answers = { details, keys };
+    this.show();
+  }
+
+  show() {
+    const { name, answers, folds } = this;
+    patch(byId('detail-body'), answers.details === null ? [notice('This agent knows no member with this name.')]
+      : sections(name, answers, this.eventsOf(name), folds));
   }
 }
 
-function sections(name, details, keys, events) {
+function sections(name, { details, keys }, events, folds) {
   const { member, missing, agent, service_history: changes = [], state_age_ms: stateAge } = details;
   // The agent's history leaves out first joins and changes of metadata.
   const known = new Set(details.history.map(eventKey));
@@ -94,7 +103,7 @@ function sections(name, details, keys, events) {
   // A member that was removed from the list may still have a history.
   const parts = member === null ? [absentNotice(missing)]
     : [memberFacts(member, { isOwn, stateAge, history }), metadataSection(member)];
-  if (instances.length > 0) parts.splice(1, 0, servicesSection(instances));
+  if (instances.length > 0) parts.splice(1, 0, servicesSection(instances, folds));
   if (keys.refusal) parts.push(refusedKeysSection(keys.refusal));
   else if (keys.entries.length > 0) parts.push(keysSection(keys));
   return [...parts, historySection(fold(history), isOwn)];
@@ -165,11 +174,12 @@ function metadataSection(member) {
   return section('Metadata', el('dl', {}, ...pairs.flatMap(([key, value]) => pair(key, value))));
 }
 
-function servicesSection(instances) {
-  const more = instances.length > MAX_INSTANCES
-    ? [el('p', { class: 'muted' }, `The first ${MAX_INSTANCES} of ${instances.length} instances. The command swim info NAME shows all.`)] : [];
-  const rows = instances.slice(0, MAX_INSTANCES).map(rowOfMember);
-  return section('Services', el('ul', { class: 'instances' }, ...rows), ...more);
+/** Shows the worst instances, below the number of all in each status. */
+function servicesSection(instances, folds) {
+  const tally = [...Map.groupBy(instances, ({ status }) => status)]
+    .map(([status, group]) => `${group.length.toLocaleString('en')} ${printable(status)}`).join(', ');
+  return section('Services', instances.length > 1 ? el('p', { class: 'muted' }, tally) : null,
+    el('div', { class: 'instances' }, ...folds.create('services', instances, rowOfMember)));
 }
 
 /**
@@ -187,7 +197,7 @@ async function loadKeys(name) {
 }
 
 function refusedKeysSection(why) {
-  return section('Keys and values', el('p', { class: 'muted' }, printable(`Left out: ${why}.`)));
+  return section('Keys and values', el('p', { class: 'muted' }, printable(`Hidden from you: ${why}.`)));
 }
 
 function keysSection({ entries, total }) {

@@ -37,7 +37,7 @@ const REASONS = {
 };
 
 /** The words after a member's name, for the types of events that are no verb of their own. */
-const VERBS = { suspected: 'is suspected', updated: 'was updated', forgotten: 'was forgotten', conflict: 'has a name conflict' };
+const VERBS = { suspected: 'is suspected', updated: 'was updated', forgotten: 'was reaped', conflict: 'has a name conflict' };
 const verbOf = (type) => VERBS[type] ?? type;
 
 /** Says that an instance has a status, or had it. */
@@ -120,7 +120,7 @@ export function fold(events) {
 export const eventKey = ({ time, type, name, member, id }) => JSON.stringify([time, type, name ?? member, id]);
 
 function describeUserEvent(event) {
-  const payload = event.payload_left_out ? '(payload left out)'
+  const payload = event.payload_left_out ? '(payload hidden from you)'
     : event.payload ?? (event.payload_base64 && `base64 ${event.payload_base64}`) ?? '';
   const shortened = payload.length > MAX_PAYLOAD_LENGTH ? `${payload.slice(0, MAX_PAYLOAD_LENGTH)}…` : payload;
   const kind = event.type === 'user' ? 'event ' : 'query ';

@@ -2,11 +2,12 @@
 
 import { byId, el, patch, printable, setAttribute } from './dom.js';
 import * as format from './format.js';
-import { shortened } from './table.js';
+import { shortened } from './names.js';
+import { SERVICES_URL } from './route.js';
 
-const firstNames = (names) => names.slice(0, 3).map(shortened).join(', ') + (names.length > 3 ? ', …' : '');
+const firstNames = (names) => shortened(names.slice(0, 3)).join(', ') + (names.length > 3 ? ', …' : '');
 
-/** Names the services without a healthy instance, and those that have failed in part. */
+/** Names the services that are down, are degraded, or have a warning. */
 function serviceNotes(services) {
   const lists = Object.entries(services?.troubledNames() ?? {});
   return lists.filter(([, names]) => names.length > 0).map(([word, names]) => `${word}: ${firstNames(names)}`);
@@ -34,7 +35,7 @@ export function showHeadline({ problems, members: counts }, services) {
   }
   const parts = problems.map(({ text, in_services: inServices }, index) => {
     const shown = index === 0 ? capitalized(text) : text;
-    const content = inServices ? el('a', { href: '#services' }, shown) : shown;
+    const content = inServices ? el('a', { href: SERVICES_URL }, shown) : shown;
     // A focused link stays on its problem when the number changes.
     return el('span', { 'data-key': text.replace(/\d/g, '') }, content, index < problems.length - 1 ? ', ' : null);
   });

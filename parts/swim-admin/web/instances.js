@@ -32,13 +32,19 @@ export const stateOf = (status) => STATUSES[status]?.state ?? 'left';
 
 export const isHealthy = ({ status }) => status === 'passing' || status === 'warning';
 
-/** Returns the instances of an answer with their `rank` and their best `reason`, the worst first. */
+/** The agent omits the default. */
+export const priorityOf = ({ priority }) => priority ?? 1;
+
+/**
+ * Returns the instances of an answer with their `rank` and their best `reason`: the worst first, and
+ * then those with the best priority.
+ */
 export function worstFirst(instances) {
   const ranked = instances.map((instance) => {
     const rank = STATUSES[instance.status]?.rank ?? 0;
     return { ...instance, reason: reasonOf(instance), rank: instance.avoided ? Math.min(rank, AVOIDED_RANK) : rank };
   });
-  return ranked.sort((a, b) => a.rank - b.rank);
+  return ranked.sort((a, b) => a.rank - b.rank || priorityOf(a) - priorityOf(b));
 }
 
 function reasonOf({ status, reason, host_maintenance: isWholeHost, avoided, stale, checks = [] }) {
@@ -78,11 +84,12 @@ export const rowOfMember = (instance) =>
   row(instance, text(instance.service), { labels: labelsOf(instance), reason: instance.reason });
 
 function row(instance, title, { labels, reason }) {
-  const { service, id, member, status } = instance;
+  const { service, id, member, status, role } = instance;
   const state = stateOf(status);
   return el('li', { class: 'instance', 'data-key': JSON.stringify([member, id]), 'data-state': state },
     el('span', { class: 'chip', 'data-state': state }, printable(status)),
-    el('span', { class: 'title' }, title, ' ', id.toLowerCase() === service ? null : text(id, { class: 'muted' })),
+    el('span', { class: 'title' }, title, ' ', id.toLowerCase() === service ? null : text(id, { class: 'muted' }),
+      ...(role ? [' ', el('span', { class: 'tag', 'data-role': role }, role)] : [])),
     text(addressOf(instance), { class: 'address muted' }),
     el('span', { class: 'tags' }, ...labels.map((label) => text(label, { class: 'pair' }))),
     reason === '' ? null : el('span', { class: 'reason' }, text(reason.replace(/\s+/g, ' '))));

@@ -7,6 +7,7 @@ import { Events, MAX_STORED } from './events.js';
 import * as format from './format.js';
 import { showHeadline, showUnknownHeadline } from './headline.js';
 import { Plot, newSamples } from './plot.js';
+import { SERVICES_URL } from './route.js';
 import { Services } from './services.js';
 import { Source, startPolling } from './sources.js';
 import { STATES, Store } from './store.js';
@@ -22,6 +23,8 @@ const RESTART_NOTICE = 30_000;
 let info = null;
 let samples = [];
 let lastEventId = null;
+/** Whether the page was opened with the URL of the services, and has not shown them yet. */
+let owesServices = location.hash === SERVICES_URL;
 
 const events = new Events();
 const detail = new Detail({
@@ -51,7 +54,7 @@ const serviceSource = new Source({
   name: 'services',
   panes: [byId('services')],
   interval: 2_000,
-  load: () => services.load(info.services),
+  load: () => services.load(info),
   isShown: () => info?.services?.services > 0 || info?.services?.lost > 0 || services.all.length > 0,
 });
 const detailSource = new Source({
@@ -103,6 +106,14 @@ function localHealthFact({ isolated, local_health: score }) {
 function showClusterState() {
   if (infoSource.isOld) showUnknownHeadline('the page has no current data from the agent');
   else if (info !== null) showHeadline(info, serviceSource.isOld ? null : services);
+}
+
+/** Waits for all that is above the services, because it moves them. */
+function revealServicesOnce() {
+  const isLoaded = [infoSource, memberSource, serviceSource].every((source) => source.hasData || !source.isShown());
+  if (!owesServices || !isLoaded) return;
+  owesServices = false;
+  if (location.hash === SERVICES_URL) services.reveal();
 }
 
 function showTitle() {
@@ -190,4 +201,7 @@ async function loadSamples(isAfterGap) {
 setInterval(() => { if (!document.hidden) table.updateRows(); }, 1_000);
 detail.followUrl();
 resumeAfterReload();
-startPolling(showClusterState);
+startPolling(() => {
+  showClusterState();
+  revealServicesOnce();
+});

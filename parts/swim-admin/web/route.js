@@ -1,6 +1,7 @@
-// The URL of a member's details: `#member=NAME`. The name is in the fragment, so the link works
-// below any prefix, and for names such as `..` that a browser would resolve in a path.
+// The URLs of the services, and of a member's details: `#member=NAME`. The name is in the fragment, so
+// the link works below any prefix, and for names such as `..` that a browser would resolve in a path.
 
+export const SERVICES_URL = '#services';
 const PREFIX = '#member=';
 
 /** Returns the relative URL of a member's details. */

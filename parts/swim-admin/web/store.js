@@ -1,6 +1,7 @@
 // The member list. Events only select the members to request again. All data comes from responses.
 
 import { getJson } from './api.js';
+import { plain } from './search.js';
 
 export const STATES = ['alive', 'suspect', 'dead', 'left'];
 
@@ -97,13 +98,15 @@ export class Store {
   }
 }
 
-/** Adds to a member: the time of the response, the metadata as texts, the text for the filter. */
+/** Adds to a member: the time of the response, the metadata as texts, and what the filter reads. */
 function prepare(member) {
   member.receivedAt = performance.now();
   const pairs = Object.entries(member.metadata).map(([key, value]) => `${key}=${value}`);
   member.pairs = pairs;
-  member.filterText = [member.name, member.address, member.standby ? 'standby' : '', ...pairs]
-    .join('\n').toLowerCase();
+  member.filterText = plain([member.name, member.address, ...pairs].join('\n'));
+  member.statuses = [
+    member.state, member.standby && 'standby', member.unreachable_since && 'unreachable', member.paths.stream?.state,
+  ].filter(Boolean);
   return member;
 }
 

@@ -1,20 +1,18 @@
 // The table of members, with filter, order and pages. Rows are updated in place, so that focus and
 // text selection stay.
 
-import { arrange, byId, el, printable, setAttribute, setText } from './dom.js';
+import { arrange, byId, el, patch, printable, setAttribute, setText } from './dom.js';
 import * as format from './format.js';
+import { shortened } from './names.js';
 import { Pager } from './pager.js';
 import { memberUrl } from './route.js';
+import { Search } from './search.js';
 import { STATES } from './store.js';
 
 /** Maximum number of rows on a page. */
 const ROWS_PER_PAGE = 50;
 /** Maximum number of metadata pairs in a row. The details show all. */
 const MAX_PAIRS = 3;
-/** Maximum length of a name in a row. */
-const MAX_NAME_LENGTH = 40;
-/** Characters that stay at the end of a shortened name. Generated names often differ there. */
-const NAME_TAIL = 10;
 
 /** Order of the states: trouble comes first. */
 const STATE_RANK = { dead: 0, suspect: 1, alive: 2, left: 3 };
@@ -38,20 +36,11 @@ const COLUMNS = [
 ];
 
 /** Returns a state as a chip with a shape, a colour and the word. */
-export function chip(state) {
-  return el('span', { class: 'chip', 'data-state': state }, state ?? 'forgotten');
-}
+const chip = (state) => el('span', { class: 'chip', 'data-state': state }, state);
 
 /** Returns the chip of a member's state, followed by a tag for a standby. */
 export function stateOf(member) {
   return [chip(member.state), ...(member.standby ? [' ', el('span', { class: 'tag' }, 'standby')] : [])];
-}
-
-/** Escapes a name, and shortens a long one in the middle. */
-export function shortened(name) {
-  const chars = [...printable(name)];
-  if (chars.length <= MAX_NAME_LENGTH) return chars.join('');
-  return [...chars.slice(0, MAX_NAME_LENGTH - NAME_TAIL - 1), '…', ...chars.slice(-NAME_TAIL)].join('');
 }
 
 export class Table {
@@ -154,12 +143,12 @@ export class Table {
   /** Filters and sorts the members, and shows the current page. */
   update() {
     const all = [...this.members().values()];
-    const terms = byId('filter').value.toLowerCase().split(/\s+/).filter((term) => term !== '');
+    const search = new Search(byId('filter').value);
     const matching = all.filter((member) => !this.hiddenStates.has(member.state)
-      && terms.every((term) => member.filterText.includes(term)));
+      && search.matches(member.filterText, member.statuses));
     const { column, descending } = this.sort;
     matching.sort((a, b) => (descending ? -1 : 1) * column.compare(a, b) || byName(a, b));
-    this.membersOnPage = this.pager.select(matching);
+    this.membersOnPage = this.pager.select(search.exactFirst(matching, ({ name }) => name));
     this.arrangeRows();
     this.updateRows();
     this.showCounts(all, matching.length);
@@ -171,6 +160,8 @@ export class Table {
     const rowOf = (member) => [member.name, this.rows.get(member.name) ?? createRow(member)];
     this.rows = new Map(this.membersOnPage.map(rowOf));
     arrange(byId('rows'), [...this.rows.values()]);
+    const names = this.visibleNames();
+    for (const [index, short] of shortened(names).entries()) showName(this.rows.get(names[index]), short);
   }
 
   /** Updates the rows on the current page, including relative times. */
@@ -195,19 +186,21 @@ export class Table {
 }
 
 function createRow(member) {
-  const name = printable(member.name);
-  const short = shortened(member.name);
-  // Pointer, keyboard focus and screen readers get the whole name.
-  const texts = name === short ? [el('bdi', {}, name)]
-    : [el('bdi', { class: 'short', 'aria-hidden': 'true' }, short), el('bdi', { class: 'whole' }, name)];
-  const title = name === short ? null : name;
-  const link = el('a', { href: memberUrl(member.name), title }, ...texts);
   const row = el('tr', {},
     el('th', { scope: 'row', class: 'name' },
-      link, el('span', { class: 'tag', hidden: '' }, 'this agent')),
+      el('a', { href: memberUrl(member.name) }), el('span', { class: 'tag', hidden: '' }, 'this agent')),
     ...COLUMNS.slice(1).map(({ key }) => el('td', { class: key })));
   row.member = member.name;
   return row;
+}
+
+/** Shows the `short` form of a row's name, which depends on the other rows. */
+function showName(row, short) {
+  const [link, name] = [row.querySelector('a'), printable(row.member)];
+  // Pointer, keyboard focus and screen readers get the whole name.
+  setAttribute(link, 'title', name === short ? null : name);
+  patch(link, name === short ? [el('bdi', {}, name)]
+    : [el('bdi', { class: 'short', 'aria-hidden': 'true' }, short), el('bdi', { class: 'whole' }, name)]);
 }
 
 function updateRow(row, member, isThisAgent) {

@@ -68,6 +68,28 @@ class Details(PageTest):
         self.assertRegex(self.text(STATE), "^dead for .*(crashed|went silent)")
         self.assertTrue(self.is_in_view(STATE))
 
+    def test_200_services_are_folded(self) -> None:
+        config = self.lab.folder / "services.toml"
+        services = (f'[[services]]\nname = "s{number}"\nport = 80\n' for number in range(200))
+        config.write_text("".join(services))
+        a = self.agent("a", "--config", str(config), "--meta=role=web")
+        a.swim("service", "maintenance", "s77", "on")
+        self.driver.get(f"{a.url}#member=a")
+        self.until_details("a", "1 maintenance, 199 passing")
+        shown = "return [...document.querySelectorAll('#detail .title')].map((it) => it.innerText)"
+        self.assertEqual(self.js(shown), ["s77", "s0", "s1", "s10", "s100"])
+        for width, height in [(390, 844), (1400, 1000)]:
+            self.emulate(width, height)
+            self.picture(f"folded-{width}")
+            for section in ["Metadata", "History"]:
+                self.assertTrue(self.is_in_view(f"[data-key={section}] h3"), (section, width))
+        for button, count in [("more", 105), ("more", 200), ("fewer", 5), ("more", 105)]:
+            self.one(f"#detail [data-key={button}]").click()
+            self.assertEqual(len(self.js(shown)), count)
+        a.swim("meta", "set", "role=database")
+        self.until_details("a", "database")
+        self.assertEqual(len(self.js(shown)), 105, "an update does not fold them")
+
     def test_history_has_the_join(self) -> None:
         a, _ = self.cluster("a", "b")
         self.driver.get(f"{a.url}#member=b")

@@ -193,7 +193,7 @@ class Looks(PageTest):
         self.agents[0].swim("service", "maintenance", "old", "off")
         self.agents[0].swim("service", "add", "web", "--port=80", "--check-ttl=1h")
         self.agents[0].swim("service", "fail", "web")
-        self.until_headline("failure", "1 member dead, 1 service instance failing")
+        self.until_headline("failure", "1 member dead, 1 service instance failing, 1 service with a warning")
         until("the services are shown", lambda: self.one("#services").is_displayed())
         box_of = "return document.querySelector(arguments[0]).getBoundingClientRect()"
         # Small phones, without the height that the browser's own bars take.

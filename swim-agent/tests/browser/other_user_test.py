@@ -57,11 +57,11 @@ class OtherUser(PageTest):
         self.driver.get(f"http://127.0.0.1:{relay.server_address[1]}/")
         self.until_rows("a:alive")
         until("the page names its limits", self.one("#restricted").is_displayed)
-        until("the payload is left out", lambda: "payload left out" in self.text("#events"))
+        until("the payload is hidden", lambda: "payload hidden from you" in self.text("#events"))
         until("the output is left out", lambda: "output left out" in self.text("#services"))
         self.picture("other-user")
         self.one("#service-list a").click()
-        self.until_details("a", "Left out: only root")
+        self.until_details("a", "Hidden from you: only root")
         self.assertNotIn("s3cr3t", self.text("body"))
 
 

@@ -430,7 +430,7 @@ class FakeAgentAnswers(FakeAgentTest):
         button = self.one("#rows tr:nth-child(2) a")
         self.assertEqual(button.accessible_name, whole)
         seen = "return [...arguments[0].children].filter((text) => text.offsetWidth > 1).map((text) => text.textContent)"
-        short = [f"{'x' * 29}…xxx-node-0"]
+        short = [f"{'x' * 20}…{'x' * 12}-node-0"]
         self.assertEqual(self.js(seen, button), short)
         self.one("#rows tr:first-child a").send_keys(Keys.ARROW_DOWN)
         self.assertEqual(self.js(seen, button), [whole])

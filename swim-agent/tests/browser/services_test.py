@@ -95,6 +95,74 @@ class Services(PageTest):
         a.swim("service", "maintenance", "web", "on")
         self.until_headline("warning", "1 service without a healthy instance")
 
+    def test_warning_is_in_the_headline(self) -> None:
+        a = self.agent("a")
+        a.swim("service", "add", "web", "--port=80", "--check-ttl=1h")
+        a.swim("service", "warn", "web", "--output=disk at 90 %")
+        self.open(a)
+        self.until_headline("warning", "1 service with a warning")
+        until("it is named", lambda: self.text("#headline-note") == "1 alive; warning: web")
+        self.picture("warning")
+        a.swim("service", "pass", "web")
+        self.until_headline("ok", "This agent is the only live member")
+
+    def test_minority_names_one_cause(self) -> None:
+        a, _, *majority = self.cluster("a", "b", "c", "d", "e")
+        a.swim("service", "add", "web", "--port=80")
+        self.open(a)
+        self.until_headline("ok", "All 5 members alive")
+        # To the two others, this is the same as a cut.
+        for agent in majority:
+            agent.end()
+        cause = "because it has lost at least half of its members at once"
+        for part in ["#service-count", "#headline-note"]:
+            until(f"{part} has the cause", lambda: cause in self.text(part))
+        self.assertIn(cause, a.swim("info"))
+        self.assertNotIn("isolated", self.text("main"))
+        self.picture("minority")
+        self.emulate(390, 1400)
+        self.picture("minority-phone")
+
+    def test_backup_is_shown_when_it_gets_the_clients(self) -> None:
+        a, b = self.cluster("a", "b")
+        a.swim("service", "add", "db", "--port=1", "--priority=2")
+        b.swim("service", "add", "db", "--port=2", "--check-ttl=1h")
+        b.swim("service", "pass", "db")
+        self.open(a)
+        self.until_lines(
+            "db 2 of 2 healthy, clients get priority 1",
+            "passing b gets clients 127.0.0.1:2",
+            "passing a idle backup 127.0.0.1:1 priority 2",
+        )
+        self.picture("primary")
+        b.swim("service", "fail", "db", "--output=full")
+        self.until_lines(
+            "db 1 of 2 healthy, clients get priority 2",
+            "critical b 127.0.0.1:2 ttl: full",
+            "passing a gets clients 127.0.0.1:1 priority 2",
+        )
+        self.emulate(390, 900)
+        self.picture("backup-phone")
+
+    def test_instance_that_a_deploy_holds_out_shows_why(self) -> None:
+        a, b = self.cluster("a", "b")
+        for agent in [a, b]:
+            agent.swim("service", "add", "web", "--port=80")
+        self.open(a)
+        why = "deploy failed: the command exited with code 1"
+        b.swim("service", "maintenance", "web", "on", f"--reason={why}")
+        held = f"maintenance b 127.0.0.1:80 {why}"
+        self.until_lines("web 1 of 2 healthy", held, "passing a 127.0.0.1:80")
+        self.picture("deploy")
+        self.one("#service-filter").send_keys("deploy")
+        self.until_lines("web 1 of 2 healthy", held)
+        self.one("#service-list a").click()
+        self.until_lines(f"maintenance web 127.0.0.1:80 {why}", below="#detail")
+
+    def test_url_of_the_services_says_that_there_are_none(self) -> None:
+        self.driver.get(f"{self.agent('a').url}#services")
+        until("it says so", lambda: self.one("#no-services").text == "No services yet.")
+
     def test_metadata_of_an_instance_is_shown(self) -> None:
         a = self.agent("a")
         a.swim("service", "add", "web", "--port=80", "--meta=version=<b>2")

@@ -18,6 +18,9 @@ pub struct Affected {
     pub failing_services: Names,
     /// Services whose instances are all starting or in maintenance.
     pub unavailable_services: Names,
+    /// Services with a check that warns on a live member.
+    #[serde(default)]
+    pub warning_services: Names,
 }
 
 /// Some members or services.
@@ -62,6 +65,9 @@ fn add_services(catalog: &swim_catalog::Catalog, affected: &mut Affected) {
             affected.failing_services.add(&service);
         } else if !instances.iter().any(|it| it.is_healthy()) {
             affected.unavailable_services.add(&service);
+        }
+        if instances.iter().any(|it| it.status() == swim_catalog::Status::Warning) {
+            affected.warning_services.add(&service);
         }
     }
     let mut last = String::new();

@@ -86,7 +86,7 @@ pub fn find(info: &InfoBody) -> Vec<Problem> {
     find_with(info, &info.affected)
 }
 
-/// Lists the problems for the text that scripts read. A service that is only starting or in
+/// Lists the problems for the text that scripts read. A service that only warns, starts or is in
 /// maintenance is none there, so that a script can go on waiting for `none`.
 pub fn find_for_scripts(info: &InfoBody) -> Vec<Problem> {
     find_with(info, &Affected::default())
@@ -183,6 +183,11 @@ fn add_warnings(info: &InfoBody, affected: &Affected, problems: &mut Vec<Problem
     if unavailable.count > 0 {
         let text = format!("{} without a healthy instance", count(unavailable.count, "service"));
         problems.push(warning(text, "").of_services(unavailable));
+    }
+    let warned = &affected.warning_services;
+    if warned.count > 0 {
+        let text = format!("{} with a warning", count(warned.count, "service"));
+        problems.push(warning(text, "").of_services(warned));
     }
     let (awaited, missing) = (&info.members_awaited, &info.members_missing);
     if awaited.count > 0 {
@@ -365,6 +370,15 @@ mod tests {
         let mut info = cluster(0, 0, 0);
         info.affected.unavailable_services = Names { count: 1, names: vec!["web".to_owned()] };
         assert_problems(&info, &[(Warning, "1 service without a healthy instance")]);
+        assert!(find_for_scripts(&info).is_empty());
+    }
+
+    #[test]
+    fn check_that_warns_is_named_to_people() {
+        let mut info = cluster(0, 0, 0);
+        info.affected.warning_services = Names { count: 1, names: vec!["web".to_owned()] };
+        assert_problems(&info, &[(Warning, "1 service with a warning")]);
+        assert_eq!(find(&info)[0].command, "swim services web");
         assert!(find_for_scripts(&info).is_empty());
     }
 

@@ -1,0 +1,34 @@
+// What a filter field finds. Case and accents do not matter.
+
+/** Letters whose usual plain spelling Unicode does not give. */
+const PLAIN_LETTERS = { æ: 'ae', đ: 'd', ı: 'i', ł: 'l', ø: 'o', œ: 'oe', ß: 'ss' };
+const SPECIAL_LETTER = new RegExp(`[${Object.keys(PLAIN_LETTERS).join('')}]`, 'g');
+/** A shorter term is more likely a part of a name than the start of a status. */
+const MIN_STATUS_PREFIX = 3;
+
+/** Returns a text in lower case and without accents. */
+export const plain = (text) => text.normalize('NFKD').toLowerCase().replace(/[\u0300-\u036f]/g, '')
+  .replace(SPECIAL_LETTER, (letter) => PLAIN_LETTERS[letter]);
+
+export class Search {
+  /** `typed` is the text of the field. */
+  constructor(typed) {
+    this.terms = plain(typed).split(/\s+/).filter((term) => term !== '');
+    this.isEmpty = this.terms.length === 0;
+  }
+
+  /** Returns whether each term is in the plain `text`, or begins one of the `statuses`. */
+  matches(text, statuses) {
+    const isStatus = (term) => statuses.some((status) => (
+      term.length < MIN_STATUS_PREFIX ? status === term : status.startsWith(term)));
+    return this.terms.every((term) => text.includes(term) || isStatus(term));
+  }
+
+  /** Returns the items in their order, but first those whose name was typed in full. */
+  exactFirst(items, nameOf) {
+    if (this.isEmpty) return items;
+    const names = new Set([...this.terms, this.terms.join(' ')]);
+    const { exact = [], other = [] } = Object.groupBy(items, (item) => (names.has(plain(nameOf(item))) ? 'exact' : 'other'));
+    return [...exact, ...other];
+  }
+}
