@@ -17,6 +17,9 @@ ENTRY = re.compile(r"^ {2,6}(\S.*?)(?: {2,}|\n {8,})(\S.*(?:\n {8,}\S.*)*)", re.
 # The page describes these once, in its own words.
 COMMON = re.compile(r"-h, --help|help$|--(format|http-addr|token-file|ca-file) ")
 
+# The names and texts of the arguments of one command.
+Options = list[tuple[str, str]]
+
 
 def short_help(swim: Path, words: list[str]) -> str:
     """Returns what `-h` prints, with the name `swim` whatever the file is called."""
@@ -32,11 +35,28 @@ def entries(section: str) -> list[tuple[str, str]]:
     return [(name, text) for name, text in found if not COMMON.match(name)]
 
 
-def describe(swim: Path, words: list[str]) -> str:
-    """Returns the section of a command, and those of its subcommands."""
+def arguments(command: str, options: Options, earlier: dict[str, Options]) -> str:
+    """Returns the table of a command's arguments, or a link if an `earlier` command has them."""
+    if command == "agent":
+        return "[Configuration](configuration.md) lists its options.\n\n"
+    if not options:
+        return ""
+    if set(options) <= set(earlier.get("agent", [])):
+        flags = ", ".join(f"`{name.split()[0]}`" for name, _ in options)
+        return paragraph(f"It has these [options of the agent](configuration.md): {flags}.")
+    same = [name for name in earlier if earlier[name] == options]
+    # A link would be no shorter than a single row.
+    if same and len(options) > 1:
+        anchor = same[0].replace(" ", "-")
+        return paragraph(f"It has the arguments of [`swim {same[0]}`](#swim-{anchor}).")
+    return table(["argument", "meaning"], ((f"`{name}`", it) for name, it in options))
+
+
+def describe(swim: Path, words: list[str], earlier: dict[str, Options]) -> str:
+    """Returns the sections of a command and its subcommands, and adds them to `earlier`."""
     about, usage, *blocks = short_help(swim, words).split("\n\n")
     subcommands: list[str] = []
-    options: list[tuple[str, str]] = []
+    options: Options = []
     notes: list[str] = []
     for block in blocks:
         section = SECTION.fullmatch(block.rstrip("\n") + "\n")
@@ -49,22 +69,22 @@ def describe(swim: Path, words: list[str]) -> str:
 
     text = f"{'#' * (len(words) + 2)} swim {' '.join(words)}\n\n" + paragraph(about + ".")
     text += "```text\n" + "\n\n".join([usage, *notes]) + "\n```\n\n"
-    if words == ["agent"]:
-        text += "[Configuration](configuration.md) lists its options.\n\n"
-    elif options:
-        text += table(["argument", "meaning"], ((f"`{name}`", it) for name, it in options))
-    return text + "".join(describe(swim, [*words, it]) for it in subcommands)
+    command = " ".join(words)
+    text += arguments(command, options, earlier)
+    earlier[command] = options
+    return text + "".join(describe(swim, [*words, it], earlier) for it in subcommands)
 
 
 def markdown(swim: Path) -> str:
     """Returns a table of all commands, and then their sections in the groups of the help."""
     rows: list[tuple[str, str]] = []
     sections = ""
+    earlier: dict[str, Options] = {}
     for group, section in SECTION.findall(short_help(swim, [])):
         if group == "Options":
             continue
         sections += f"## {group}\n\n"
         for name, about in entries(section):
             rows.append((f"[`{name}`](#swim-{name})", about + "."))
-            sections += describe(swim, [name])
+            sections += describe(swim, [name], earlier)
     return "## All commands\n\n" + table(["command", "purpose"], rows) + sections
