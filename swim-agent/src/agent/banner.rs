@@ -4,13 +4,14 @@ use std::fmt::Display;
 use std::io::{self, Write};
 use std::time::Duration;
 
+use clap::ValueEnum;
 use swim_admin::address::HttpAddr;
 use swim_cli::output::printable;
 use swim_cluster::Node;
 use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 
-use crate::settings::Settings;
+use crate::settings::{Settings, Transport};
 
 /// Time between two checks whether other seeds are still silent.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -26,13 +27,14 @@ pub(crate) fn text(
         Some(path) => printable(&path.to_string_lossy()).into_owned(),
         None => "none, so this agent stores nothing".to_owned(),
     };
-    let lines: [(&str, &dyn Display); 8] = [
+    let lines: [(&str, &dyn Display); 9] = [
         ("swim", &env!("CARGO_PKG_VERSION")),
         ("name", &printable(handle.name())),
         ("bind", &handle.local_addr()),
         ("advertise", &handle.advertise_addr()),
         ("http", admin.first().unwrap_or(&HttpAddr::None)),
         ("data_dir", &data_dir),
+        ("encryption", &encryption(settings)),
         ("cluster", &printable(handle.cluster())),
         ("profile", &settings.profile.as_str()),
     ];
@@ -43,6 +45,22 @@ pub(crate) fn text(
         banner.push_str(&format!("{key}: {value}\n"));
     }
     banner + "up\n"
+}
+
+/// Names each means of encryption, with the setting that decides whether plaintext is allowed too.
+fn encryption(settings: &Settings) -> String {
+    let mut means = Vec::new();
+    if settings.keyring_file.is_some() {
+        means.push(format!("shared key (sealing = {})", name_of(&settings.sealing)));
+    }
+    if settings.transport == Transport::Quic {
+        means.push(format!("certificates (tls_mode = {})", name_of(&settings.tls_mode)));
+    }
+    if means.is_empty() { "off".to_owned() } else { means.join(", ") }
+}
+
+fn name_of(choice: &impl ValueEnum) -> String {
+    choice.to_possible_value().map(|it| it.get_name().to_owned()).unwrap_or_default()
 }
 
 /// Prints `ready` as soon as `GET /readyz` responds with 200.

@@ -14,11 +14,15 @@ use crate::settings::report::Report;
 use crate::settings::table::Settings;
 use crate::settings::values::literal_ip;
 
-/// The cause and the remedies, also for the node's own refusal.
-pub(crate) const NEEDS_KEY: &str = "without a key, the agent stays on loopback, because any host \
-    could join: run `swim init --cluster NAME` on the first host and `swim invite` for the others, \
-    or give all agents one file of `swim keygen` (keyring_file, --keyring-file); on a network that \
-    you trust, you can set allow_plaintext (--allow-plaintext)";
+/// Says why the agent cannot use `what`, with the remedies. It serves the node's own refusal too.
+pub(crate) fn needs_key(what: &str) -> String {
+    format!(
+        "the agent cannot use {what} without a key, because any host could join: run `swim init \
+         --cluster NAME` on the first host and `swim invite` for the others, or give all agents \
+         one file of `swim keygen` (keyring_file, --keyring-file); on a network that you trust, \
+         you can set allow_plaintext (--allow-plaintext)"
+    )
+}
 
 impl Settings {
     /// Returns whether the agent has no key, no certificates and no `allow_plaintext`.
@@ -56,19 +60,19 @@ pub(super) fn check(settings: &Settings, report: &mut Report) {
     if !settings.is_loopback_only() || has_other_error {
         return;
     }
-    let key = if settings.bind.as_ref().is_some_and(|bind| !is_on_loopback(bind)) {
-        "bind"
+    let (key, what) = if settings.bind.as_ref().is_some_and(|bind| !is_on_loopback(bind)) {
+        ("bind", "this address")
     } else if settings.may_join_network() {
-        "join"
+        ("join", "seeds on other hosts")
     } else if settings.discover.is_some() && !settings.discovers_on_loopback() {
-        "discover"
+        ("discover", "discovery on a network")
     } else {
         return;
     };
     // An empty variable counts as not set. Here it probably stems from a secret that is missing.
     let is_empty = env::var_os("SWIM_KEYRING_FILE").is_some();
     let cause = if is_empty { "SWIM_KEYRING_FILE is empty; " } else { "" };
-    report.error(report.place(key), format!("{cause}{NEEDS_KEY}"));
+    report.error(report.place(key), format!("{cause}{}", needs_key(what)));
 }
 
 fn is_on_loopback(bind: &Bind) -> bool {

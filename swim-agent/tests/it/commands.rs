@@ -15,7 +15,7 @@ fn banner_and_info_show_the_bound_addresses() {
     let agent = Agent::start("a", &["--log-format", "json", "--cluster", "prod"]);
     assert!(agent.gossip.port() > 0 && agent.http.port() > 0);
     let banner = agent.process.stdout();
-    assert!(banner.contains("\ncluster: prod\nprofile: local\nup\n"), "{banner}");
+    assert!(banner.contains("\nencryption: off\ncluster: prod\nprofile: local\nup\n"), "{banner}");
     let info = agent.json(&["info"]);
     assert_eq!(info["name"], "a");
     assert_eq!(text(&info["address"]), agent.gossip.to_string());

@@ -227,7 +227,7 @@ fn commands_say_what_they_leave_out() {
         command.stdin(fs::File::open(crate::common::SWIM).unwrap()).uid(OTHER_USER);
         command.args(args).env("SWIM_HTTP_ADDR", &site.http).output().unwrap()
     };
-    assert!(succeeded(&run(&["info"])).contains("the output of checks: use sudo"));
+    assert!(succeeded(&run(&["info"])).contains("the output of checks; use sudo"));
     assert!(!site.agent.ok(&["info"]).contains("sudo"));
     for args in [&["info", "a"][..], &["services", "db"]] {
         let text = stdout(&run(args));

@@ -74,7 +74,9 @@ fn loopback_needs_no_key() {
 fn start_names_an_empty_variable() {
     let mut agent = by_default(&["agent", "--bind", "0.0.0.0:0"]);
     let output = agent.env("SWIM_KEYRING_FILE", "").output().unwrap();
-    assert_fails(&output, 2, "--bind: SWIM_KEYRING_FILE is empty; without a key");
+    let expected =
+        "--bind: SWIM_KEYRING_FILE is empty; the agent cannot use this address without a key";
+    assert_fails(&output, 2, expected);
 }
 
 #[test]

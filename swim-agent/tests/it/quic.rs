@@ -65,6 +65,14 @@ fn members_with_certificates_form_a_cluster() {
     a.until_states("web-1:alive web-2:alive web-3:left");
 }
 
+#[test]
+fn banner_and_pipe_say_that_quic_encrypts() {
+    let agent = Authority::new("words").start("web-1", &[]);
+    let (banner, info) = (agent.process.stdout(), agent.ok(&["info"]));
+    assert!(banner.contains("\nencryption: certificates (tls_mode = require)\n"), "{banner}");
+    assert!(info.contains(" off (no shared key, but QUIC: encryption is required)\n"), "{info}");
+}
+
 /// Each mistake has a message that names its cause, on both sides.
 #[test]
 fn refused_member_and_its_seed_log_the_cause() {

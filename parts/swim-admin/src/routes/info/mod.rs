@@ -39,6 +39,8 @@ pub struct CertificateBody {
     pub problem: Option<String>,
 }
 
+// The comments of the fields are also the descriptions of `swim info --explain`, which prints words
+// such as `yes` and `none`. So they name no value of JSON.
 /// Answer to `GET /v1/info`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Info")]
@@ -55,11 +57,12 @@ pub struct InfoBody {
     pub http_address: String,
     /// Cluster name. Packets of other clusters are dropped.
     pub cluster: String,
-    /// Encryption mode, or off. accept sends plaintext and accepts both kinds of packets, send
-    /// encrypts and accepts both, require allows encrypted packets only. A service that was built
+    /// Mode of the encryption with a shared key, or off without such a key. accept sends plaintext
+    /// and accepts both kinds of packets, send encrypts and accepts both, require allows encrypted
+    /// packets only. QUIC encrypts with certificates, also if this is off. A service that was built
     /// without encryption says unknown.
     pub sealing: String,
-    /// The earliest end of the certificate and its authorities, and any problem. null without
+    /// The earliest end of the certificate and its authorities, and any problem, if the agent uses
     /// certificates.
     pub certificate: Option<CertificateBody>,
     /// Program version. Agents with the same major version of the wire format are compatible.
@@ -75,7 +78,7 @@ pub struct InfoBody {
     /// Start time of the HTTP API. It identifies this run of the agent.
     #[schemars(extend("format" = "date-time"))]
     pub started: String,
-    /// true if the agent has joined its cluster, other members reach it, and it is not leaving.
+    /// Whether the agent has joined its cluster, is reached by other members, and is not leaving.
     pub ready: bool,
     /// A summary of the other fields: the problems of the agent and its cluster, failures first.
     #[serde(default, skip_deserializing)]
@@ -84,19 +87,20 @@ pub struct InfoBody {
     pub affected: affected::Affected,
     /// Reason why the agent is not ready.
     pub unready: Option<String>,
-    /// Why another member does not reach or accept the agent, and what to do.
+    /// Why the agent is not reachable for another member, or is rejected by it, and what to do.
     pub unreached: Option<String>,
-    /// true if the cluster rejects the agent, which was a member. `unreached` has the cause.
+    /// Whether the cluster rejects the agent, which was a member. `unreached` has the cause.
     pub outside: bool,
-    /// Set while the agent receives nothing from other members: its network has failed, or all
-    /// others have. It then cannot know which of them run.
+    /// An isolated agent receives nothing from other members: its network has failed, or all others
+    /// have. It then cannot know which of them run.
     pub isolated: Option<IsolatedBody>,
     /// 0 if the agent receives normally, 8 at worst. Above 0 the agent may have network or load
     /// problems, so it uses longer timeouts.
     pub local_health: u8,
     /// Current protocol period. The agent probes one member in each.
     pub probe_interval_ms: u64,
-    /// Time until a suspect is marked dead, if no other member confirms the suspicion.
+    /// Time that a suspect has to answer, if no other member confirms the suspicion. It decides
+    /// when a silent member is dead only if it is longer than the tolerated pause.
     pub suspicion_timeout_ms: u64,
     /// A member that is silent for less than this is not reported dead.
     pub tolerate_pause_ms: u64,
@@ -109,7 +113,8 @@ pub struct InfoBody {
     /// Size limit of the member table. When it is full, a new member replaces the one that died or
     /// left first. If there is none, the new member is rejected.
     pub max_members: usize,
-    /// Networks that may contain members. Other addresses are ignored. An empty list allows all.
+    /// Networks that may contain members. Other addresses are ignored. Without any networks, all
+    /// addresses are allowed.
     pub allow: Vec<String>,
     /// Queued updates. Steadily above some hundreds: updates arrive faster than they can be
     /// gossiped.
@@ -120,23 +125,23 @@ pub struct InfoBody {
     pub queries_open: usize,
     /// Open event streams of the HTTP API, at most 64.
     pub streams_open: usize,
-    /// Failed attempts of the current join, or null without one.
+    /// Failed attempts of the current join, if the agent is joining.
     pub join_attempts: Option<u32>,
-    /// Seeds that have not answered, with reasons. Empty once the agent is in a cluster with other
-    /// members.
+    /// Seeds that have not answered, with reasons. There are none once the agent is in a cluster
+    /// with other members.
     pub unanswered_seeds: Vec<UnansweredBody>,
     /// The seeds that are silent since this new seed has started the cluster. They may belong to a
     /// running cluster, so answers are marked as stale.
     pub silent_seeds: Vec<String>,
-    /// Why this agent may reach only a part of its cluster, and the way out; or null. Answers are
-    /// marked as stale meanwhile.
+    /// Why this agent has a partial view, and the way out: it may reach only a part of its cluster.
+    /// Answers are marked as stale meanwhile.
     pub doubt: Option<String>,
     /// A host that has tried to join with an unknown key in the last five minutes, if this agent
-    /// has never had another member; or null.
+    /// has never had another member.
     #[serde(default)]
     pub unknown_key_sender: Option<String>,
     /// Network coordinate: position, height (delay of the agent's own link) and relative error,
-    /// which starts at 1.5. null if coordinates are disabled.
+    /// which starts at 1.5, or 150 %. There is none if coordinates are disabled.
     pub coordinate: Option<CoordinateBody>,
     /// Hash of all live members. Agents with the same view have the same hash.
     pub view_hash: String,
@@ -153,8 +158,8 @@ pub struct InfoBody {
     /// Members that were live before this agent restarted and have not been seen since. Needs a
     /// data directory. swim force-leave removes one.
     pub members_missing: MissingBody,
-    /// Members that the agent still awaits after its restart. Meanwhile it gives an error instead of
-    /// an answer that could lack their services.
+    /// Members that the agent still awaits after its restart. Each is also missing or dead.
+    /// Meanwhile the agent gives an error instead of an answer that could lack their services.
     pub members_awaited: MissingBody,
     /// Each file of the data directory that hangs or cannot be written, with the reason.
     pub data_dir_problems: Vec<String>,
@@ -168,26 +173,28 @@ pub struct InfoBody {
     pub token_problems: Vec<String>,
     /// Each event handler that has failed for a key or an instance, until its retries succeed.
     pub failing_handlers: Vec<String>,
-    /// true if this client is another user than root or the agent's, and the agent has no tokens.
-    /// It then gets no keys, payloads or output of checks.
+    /// Keys, payloads and the output of checks are hidden from a client that is another user than
+    /// root or the agent's, if the agent has no tokens.
     pub restricted: bool,
     /// Why the agent cannot find the user of this client, with the remedy.
     #[serde(default)]
     pub unknown_user: Option<String>,
-    /// Longest time for which the agent has been waiting for the latest keys and services of a
-    /// member.
+    /// Lag of the key-value store: the longest time for which the agent has been waiting for the
+    /// latest keys and services of a member.
     pub kv_lag_ms: u64,
-    /// Live members whose latest keys and services do not arrive. TCP between them and this host
-    /// may be blocked, or they are above a limit. The log has the reason.
+    /// Live members whose latest keys and services do not arrive in the key-value store. TCP
+    /// between them and this host may be blocked, or they are above a limit. The log has the
+    /// reason.
     pub members_stale: MissingBody,
     /// Services, their instances on live members, those with a failing check, and the services
-    /// whose last member has died. null without a catalog.
+    /// whose last member has died. There are none without a catalog.
     #[cfg(feature = "catalog")]
     pub services: Option<swim_catalog::Summary>,
-    /// The reason of this host's maintenance, which may be empty. null without a maintenance.
+    /// The reason, if this host is in maintenance. The reason may be empty.
     #[cfg(feature = "catalog")]
     pub maintenance: Option<String>,
-    /// Recent suspicions of any member, and events about the agent itself. The latest comes first.
+    /// Recent failures: suspicions and deaths of any member, and events about the agent itself. The
+    /// latest comes first.
     pub accusations: Vec<IncidentBody>,
     /// Counters since the start, by name.
     pub counters: BTreeMap<String, u64>,

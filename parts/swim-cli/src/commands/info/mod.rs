@@ -1,6 +1,10 @@
 //! `swim info`: shows the state of the agent or of one member.
+//!
+//! Scripts read the labels, and the values that say that all is well, so these stay. If a label is
+//! not the manual's word, any other value has that word.
 
 mod screen;
+mod sealing;
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -22,13 +26,12 @@ use crate::output::{self, wrap};
 const MEMBER_LABEL_WIDTH: usize = 22;
 const LABEL_WIDTH: usize = 33;
 
-/// The data that only root and the agent's user get.
-pub(crate) const LEFT_OUT: &str = "keys, payloads and the output of checks: use sudo";
+/// Names the data that only root and the agent's user get.
+pub(crate) const HIDDEN: &str =
+    "hidden from you: keys, payloads and the output of checks; use sudo";
 
-/// The key of the suspicion timeout, and its description on a terminal.
-const SUSPICION_TIMEOUT: &str = "suspicion_timeout_ms";
-const SUSPICION_DESCRIPTION: &str = "Time until a suspect is marked dead, if no other member \
-    confirms the suspicion. It decides only if it is longer than the tolerated pause.";
+/// A shorter lag is a part of normal operation.
+const NOTABLE_LAG_MS: u64 = 1_000;
 
 /// Show the problems of the cluster and the state of the agent, or the state of one member.
 #[derive(clap::Args)]
@@ -57,24 +60,14 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     }
     let query = if args.explain { vec![("explain", "true".to_owned())] } else { Vec::new() };
     let answer = args.client.get("/v1/info", &query)?;
-    if args.explain || reader == Reader::Script {
-        return answer.print(|info| wrapped(to_text(info, reader), LABEL_WIDTH));
-    }
-    let (columns, rows) = terminal_size();
     answer.print(|info: &InfoBody| {
-        let tls_mode = if info.certificate.is_some() { tls_mode(&args.client) } else { None };
+        let tls_mode = sealing::tls_mode(info, &args.client);
+        if args.explain || reader == Reader::Script {
+            return wrapped(to_text(info, tls_mode.as_deref(), reader), LABEL_WIDTH);
+        }
+        let (columns, rows) = terminal_size();
         screen::to_text(info, tls_mode.as_deref(), columns, rows)
     })
-}
-
-/// Returns the setting `tls_mode`. A client without all rights cannot read it, and an embedded API
-/// has no settings.
-fn tls_mode(client: &Client) -> Option<String> {
-    let body: serde_json::Value = client.get("/v1/settings", &[]).ok()?.parse().ok()?;
-    let settings = &body["settings"];
-    // The answer lacks the settings that have their default.
-    let mode = settings["tls_mode"].as_str().unwrap_or("require");
-    (settings["transport"] == "quic").then(|| mode.to_owned())
 }
 
 /// Returns the columns and rows of the terminal. A serial console may report none.
@@ -175,8 +168,27 @@ fn missing_members(missing: &MissingBody) -> String {
     format!("{}: {}{more}", missing.count, output::names(&missing.names))
 }
 
+fn kv_lag(ms: u64) -> String {
+    let remark = " (kv lag: the wait for a member's keys and services)";
+    format!("{ms} ms{}", if ms >= NOTABLE_LAG_MS { remark } else { "" })
+}
+
+fn stale_kv(members: &MissingBody) -> String {
+    let remark = " (stale kv: their latest keys and services do not arrive)";
+    missing_members(members) + if members.count > 0 { remark } else { "" }
+}
+
+/// Returns the reason after `start`, or `none` without one.
+fn reason_or(start: &str, why: Option<&str>, none: &str) -> String {
+    why.map_or(none.to_owned(), |why| format!("{start}{}", output::printable(why)))
+}
+
+fn accusations_title(count: usize) -> String {
+    format!("the latest {count} of the recent failures:")
+}
+
 /// Lists the fields of the answer: label, key in JSON, and value.
-fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
+fn fields(info: &InfoBody, tls_mode: Option<&str>) -> Vec<(&'static str, &'static str, String)> {
     let MemberCounts { alive, suspect, dead, left } = info.members;
     let members = format!("{alive} alive, {suspect} suspect, {dead} dead, {left} left");
     let convergence = &info.convergence;
@@ -184,8 +196,10 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
     let seeds: Vec<_> = seeds.map(|seed| format!("{}: {}", seed.address, seed.why)).collect();
     let accusations = match info.accusations.len() {
         0 => "none".to_owned(),
-        count => format!("the latest {count}:"),
+        count => accusations_title(count),
     };
+    let outside = if info.outside { "yes: rejected by its cluster" } else { "no" };
+    let unreached = reason_or("this agent is not reachable: ", info.unreached.as_deref(), "no");
     vec![
         ("name", "name", output::printable(&info.name).into_owned()),
         ("address", "address", info.address.clone()),
@@ -196,17 +210,17 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ),
         ("bound to", "bind_address", info.bind_address.clone()),
         ("HTTP API", "http_address", info.http_address.clone()),
-        ("left out", "restricted", if info.restricted { LEFT_OUT } else { "nothing" }.to_owned()),
+        ("left out", "restricted", if info.restricted { HIDDEN } else { "nothing" }.to_owned()),
         ("unknown user", "unknown_user", list_or(info.unknown_user.as_slice(), "", "no")),
         ("cluster", "cluster", output::printable(&info.cluster).into_owned()),
-        ("sealing", "sealing", output::printable(&info.sealing).into_owned()),
+        ("sealing", "sealing", sealing::value(info, tls_mode)),
         ("certificate", "certificate", certificate(info)),
         ("version", "version", info.version.clone()),
         ("state", "state", info.state.clone()),
         ("incarnation", "incarnation", info.incarnation.clone()),
         ("ready", "ready", info.unready.as_deref().unwrap_or("yes").to_owned()),
-        ("unreached", "unreached", info.unreached.as_deref().unwrap_or("no").to_owned()),
-        ("outside", "outside", if info.outside { "yes" } else { "no" }.to_owned()),
+        ("unreached", "unreached", unreached),
+        ("outside", "outside", outside.to_owned()),
         ("receiving", "isolated", receiving(info)),
         ("uptime", "uptime_ms", output::age_of_ms(info.uptime_ms)),
         ("members", "members", members),
@@ -214,14 +228,14 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("services", "services", info.services.map_or("none".to_owned(), services)),
         #[cfg(feature = "catalog")]
         ("maintenance", "maintenance", super::maintenance::state(info.maintenance.as_deref())),
-        ("lag of keys", "kv_lag_ms", format!("{} ms", info.kv_lag_ms)),
-        ("stale keys", "members_stale", missing_members(&info.members_stale)),
+        ("lag of keys", "kv_lag_ms", kv_lag(info.kv_lag_ms)),
+        ("stale keys", "members_stale", stale_kv(&info.members_stale)),
         ("members in table", "members_held", info.members_held.to_string()),
         ("member limit", "max_members", member_limit(info)),
         ("allowed networks", "allow", list_or(&info.allow, ", ", "all")),
         ("local health", "local_health", format!("{} (0 is healthy)", info.local_health)),
         ("probe interval", "probe_interval_ms", format!("{} ms", info.probe_interval_ms)),
-        ("suspicion timeout", SUSPICION_TIMEOUT, format!("{} ms", info.suspicion_timeout_ms)),
+        ("suspicion timeout", "suspicion_timeout_ms", format!("{} ms", info.suspicion_timeout_ms)),
         ("tolerated pause", "tolerate_pause_ms", format!("{} ms", info.tolerate_pause_ms)),
         ("crash evidence", "watch", watch(info)),
         (
@@ -246,7 +260,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("join attempts", "join_attempts", join_attempts(info)),
         ("unanswered seeds", "unanswered_seeds", list_or(&seeds, "; ", "none")),
         ("silent seeds", "silent_seeds", list_or(&info.silent_seeds, ", ", "none")),
-        ("doubt", "doubt", output::printable(info.doubt.as_deref().unwrap_or("none")).into_owned()),
+        ("doubt", "doubt", reason_or("partial view, because ", info.doubt.as_deref(), "none")),
         (
             "unknown key from",
             "unknown_key_sender",
@@ -341,17 +355,13 @@ fn problems(info: &InfoBody, reader: Reader) -> String {
 }
 
 /// Returns all values, in the form that scripts read.
-fn to_text(info: &InfoBody, reader: Reader) -> String {
+fn to_text(info: &InfoBody, tls_mode: Option<&str>, reader: Reader) -> String {
     let glossary = info.glossary.as_ref();
-    let describe = |key: &str| {
-        let description = glossary?.get(key)?.as_str();
-        let is_replaced = key == SUSPICION_TIMEOUT && reader == Reader::Person;
-        Some(if is_replaced { SUSPICION_DESCRIPTION } else { description })
-    };
+    let describe = |key: &str| Some(glossary?.get(key)?.as_str());
     let mut text = String::new();
     let problems = problems(info, reader);
     write_field(&mut text, "problems", &problems, glossary.map(|_| PROBLEMS_DESCRIPTION));
-    for (label, key, value) in fields(info) {
+    for (label, key, value) in fields(info, tls_mode) {
         write_field(&mut text, label, &value, describe(key));
     }
     for incident in &info.accusations {
@@ -382,17 +392,36 @@ mod tests {
 
     #[test]
     fn pipe_gets_all_lines_and_counters() {
-        let text = to_text(&fixtures::info(1_000, 0), Reader::Script);
+        let text = to_text(&fixtures::info(1_000, 0), None, Reader::Script);
         for label in ["outside ", "suspicion timeout ", "false positives ", "  probes "] {
             assert!(text.lines().any(|line| line.starts_with(label)), "{label}: {text}");
         }
     }
 
     #[test]
-    fn explanation_says_which_time_decides() {
-        let glossary = Some([(SUSPICION_TIMEOUT.to_owned(), "sent".to_owned())].into());
-        let info = InfoBody { glossary, ..fixtures::info(1_000, 0) };
-        assert!(to_text(&info, Reader::Person).contains(SUSPICION_DESCRIPTION));
-        assert!(to_text(&info, Reader::Script).contains("  sent\n"));
+    fn values_explain_their_labels_only_in_trouble() {
+        let why = || Some("why".to_owned());
+        let troubled = InfoBody {
+            doubt: why(),
+            unreached: why(),
+            outside: true,
+            restricted: true,
+            kv_lag_ms: 2_000,
+            members_stale: MissingBody { count: 1, names: vec!["n2".to_owned()] },
+            ..fixtures::info(1_000, 0)
+        };
+        for (label, when_well, in_trouble) in [
+            ("doubt", "none", "partial view, because why"),
+            ("unreached", "no", "this agent is not reachable: why"),
+            ("outside", "no", "yes: rejected"),
+            ("left out", "nothing", "hidden from you: "),
+            ("lag of keys", "0 ms", "2000 ms (kv lag"),
+            ("stale keys", "none", "1: n2 (stale kv"),
+        ] {
+            let value = |info| fields(info, None).into_iter().find(|it| it.0 == label).unwrap().2;
+            let well = fixtures::info(1_000, 0);
+            assert_eq!(value(&well), when_well);
+            assert!(value(&troubled).starts_with(in_trouble), "{}", value(&troubled));
+        }
     }
 }

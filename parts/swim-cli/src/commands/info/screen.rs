@@ -7,7 +7,8 @@ use anstream::adapter::strip_str;
 use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::join;
 
-use crate::commands::{history, info};
+use crate::commands::history;
+use crate::commands::info::{self, NOTABLE_LAG_MS, sealing};
 use crate::output::cause::Reader;
 use crate::output::{printable, wrap};
 
@@ -18,8 +19,7 @@ const HINT: &str = "swim info --explain shows all lines and the counters.\n";
 /// The lines that an agent which is not ready gives up, if its causes need the room.
 const ROUTINE: [&str; 5] = ["version", "uptime", "HTTP API", "tolerated pause", "crash evidence"];
 
-/// Below these values, a lag or a queue is a part of normal operation.
-const NOTABLE_LAG_MS: u64 = 1_000;
+/// A shorter queue is a part of normal operation.
 const NOTABLE_UPDATES: usize = 100;
 /// Half of the event streams that an agent allows.
 const NOTABLE_STREAMS: usize = 32;
@@ -128,14 +128,12 @@ fn groups(info: &InfoBody, tls_mode: Option<&str>, left_out: &[&str]) -> [String
         ("late_wakeups", counter("late_wakeups") > 0),
         ("refuted", info.convergence.false_positive_rate > 0.0),
     ];
-    let fields = info::fields(info);
+    let fields = info::fields(info, tls_mode);
     let value = |label: &'static str| {
         // The label of `refuted` for scripts suggests false deaths, but most are only suspicions.
         let piped_label = if label == "refuted" { "false positives" } else { label };
         match fields.iter().find(|(it, ..)| *it == piped_label) {
-            Some((.., value)) if label == "sealing" => {
-                format!("{value} ({})", encryption(info, tls_mode))
-            }
+            Some(_) if label == "sealing" => sealing::explained(info, tls_mode),
             Some((.., value)) if label == "ready" => without_repeated_cause(info, value).to_owned(),
             Some(_) if label == "unanswered seeds" => {
                 printable(&join::by_cause(&info.unanswered_seeds)).into_owned()
@@ -159,26 +157,6 @@ fn without_repeated_cause<'a>(info: &InfoBody, ready: &'a str) -> &'a str {
     seeds.and_then(|seeds| ready.split_once(&seeds)).map_or(ready, |(summary, _)| summary)
 }
 
-/// Says what happens to plaintext. With a shared key and a certificate, the stricter mode decides.
-fn encryption(info: &InfoBody, tls_mode: Option<&str>) -> String {
-    const MODES: [(&str, &str); 4] = [
-        ("off", "encryption is off: all traffic is plaintext"),
-        ("accept", "plaintext is still sent and accepted"),
-        ("send", "sends encrypted, but still accepts plaintext"),
-        ("require", "encryption is required"),
-    ];
-    let position = |mode: &str| MODES.iter().position(|(name, _)| *name == mode);
-    let has_quic = info.certificate.is_some() && info.sealing != "require";
-    match (position(&info.sealing), tls_mode.and_then(position)) {
-        (_, None) if has_quic => {
-            "QUIC: tls_mode decides, which needs all rights to read".to_owned()
-        }
-        (key, Some(quic)) if key < Some(quic) => format!("QUIC: {}", MODES[quic].1),
-        (Some(key), _) => MODES[key].1.to_owned(),
-        (None, _) => "the agent does not say whether it encrypts".to_owned(),
-    }
-}
-
 /// Returns the words after a value that does not explain itself.
 fn remark(label: &str) -> &'static str {
     match label {
@@ -195,9 +173,10 @@ fn accusations(info: &InfoBody, count: usize) -> String {
         return String::new();
     }
     if count == 0 {
-        return line("accusations", &format!("{}, see --explain", info.accusations.len()));
+        let all = info.accusations.len();
+        return line("accusations", &format!("{all} of the recent failures, see --explain"));
     }
-    let mut text = line("accusations", &format!("the latest {count}:"));
+    let mut text = line("accusations", &info::accusations_title(count));
     for incident in &info.accusations[..count] {
         text.push_str(&history::first_line(incident, &info.name, Reader::Person));
         text.push('\n');
@@ -342,7 +321,7 @@ mod tests {
     #[test]
     fn each_line_appears_when_it_matters() {
         let info = troubled_agent();
-        let labels = info::fields(&info).into_iter().map(|(label, ..)| label);
+        let labels = info::fields(&info, None).into_iter().map(|(label, ..)| label);
         let absent = Vec::from_iter(labels.filter(|label| value(&info, label).is_none()));
         let only_explained = [
             "incarnation",
@@ -378,20 +357,6 @@ mod tests {
         ] {
             let shown = value(&agent(json!({"sealing": sealing})), "sealing").unwrap();
             assert!(shown.starts_with(expected), "{shown}");
-        }
-    }
-
-    #[test]
-    fn stricter_of_key_and_certificate_decides() {
-        for (sealing, tls_mode, expected) in [
-            ("off", Some("accept"), "QUIC: plaintext is still sent and accepted"),
-            ("off", Some("require"), "QUIC: encryption is required"),
-            ("send", Some("accept"), "sends encrypted, but still accepts plaintext"),
-            ("off", None, "QUIC: tls_mode decides, which needs all rights to read"),
-            ("require", None, "encryption is required"),
-        ] {
-            let info = agent(json!({"sealing": sealing, "certificate": certificate()}));
-            assert_eq!(encryption(&info, tls_mode), expected);
         }
     }
 }

@@ -90,7 +90,7 @@ pub(super) fn details_pane(
                 details.filter(|it| it.member.as_ref().is_some_and(|it| it.state == member.state));
             lines.extend(member_lines(member, same.and_then(|it| it.state_age_ms), theme, width));
         }
-        None => lines.extend(field_lines("state", "forgotten", theme.style("forgotten"), width)),
+        None => lines.extend(field_lines("state", "no longer listed", theme.style("gone"), width)),
     }
     if let Some(Ok(details)) = state.details(name) {
         let instances = InstanceText::of_member(details);

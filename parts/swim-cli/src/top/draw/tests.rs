@@ -125,7 +125,7 @@ fn local_health_does_not_change_the_headline() {
 fn header_says_what_another_user_lacks() {
     let mut state = four_members();
     state.on_answer(InfoBody { restricted: true, ..untroubled_info() }, members(&[]));
-    let expected = "left out: keys, payloads and the output of checks: use sudo";
+    let expected = "hidden from you: keys, payloads and the output of checks; use sudo";
     assert_eq!(screen(&mut state, (80, 10))[4], expected);
 }
 
@@ -239,7 +239,7 @@ fn member_details_include_the_history() {
     assert_eq!(shown[4..19], expected, "{shown:#?}");
     // The agent has removed the member meanwhile.
     state.on_answer(info(11_000, 0), members(&[]));
-    assert_eq!(screen(&mut state, (60, 21))[5], "state         forgotten");
+    assert_eq!(screen(&mut state, (60, 21))[5], "state         no longer listed");
 }
 
 #[test]
