@@ -25,6 +25,11 @@ def states(agent: Agent) -> list[str]:
     return [it.get("reason", it["status"]) for it in agent.get("/v1/services")["instances"]]
 
 
+def has_whole_view(agent: Agent) -> bool:
+    services = agent.get("/v1/services")
+    return bool(services["synced"] and not services["stale"])
+
+
 def try_deploys(cluster: Cluster) -> None:
     """The release reads neither a failure nor a refusal as a success, and keeps a mark."""
     config = cluster.place / "deploys.toml"
@@ -41,6 +46,7 @@ def try_deploys(cluster: Cluster) -> None:
         )
 
     def deploy(command: str, *, succeeds: bool) -> None:
+        wait("the host knows all instances", lambda: has_whole_view(host))
         words = ("query", "update", command, "--member", host.name, "--relay=1", "--batch=1")
         done = old.run(*words, "--timeout=20s")
         if (done.returncode == 0) != succeeds or not succeeds and "failed" not in done.stderr:
@@ -51,7 +57,6 @@ def try_deploys(cluster: Cluster) -> None:
         config.write_text(SERVICE if is_old else SERVICE + HANDLER)
         host.program = cluster.old if is_old else cluster.today
         host.start(*arguments, until="ready")
-        wait("it has fetched", lambda: host.get("/v1/services")["synced"])
 
     with step("a rolling deploy"):
         expect("passing")
