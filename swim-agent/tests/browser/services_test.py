@@ -145,12 +145,17 @@ class Services(PageTest):
         self.picture("backup-phone")
 
     def test_instance_that_a_deploy_holds_out_shows_why(self) -> None:
-        a, b = self.cluster("a", "b")
+        config = self.lab.folder / "deploy.toml"
+        handler = ["filter = 'query:deploy'", "command = 'exit 1'", "drain = 'web'"]
+        config.write_text("\n".join(["[[event_handlers]]", *handler, "drain_wait = '0s'"]))
+        a = self.agent("a")
+        b = self.agent("b", "--join", a.bind, "--config", str(config))
         for agent in [a, b]:
             agent.swim("service", "add", "web", "--port=80")
         self.open(a)
-        why = "deploy failed: the command exited with code 1"
-        b.swim("service", "maintenance", "web", "on", f"--reason={why}")
+        until("b knows both", lambda: b.swim("services").count("passing") == 2)
+        b.run("query", "deploy", "v2", "--member=b", "--timeout=1m")
+        why = "deploy failed: command ended with exit status: 1"
         held = f"maintenance b 127.0.0.1:80 {why}"
         self.until_lines("web 1 of 2 healthy", held, "passing a 127.0.0.1:80")
         self.picture("deploy")
