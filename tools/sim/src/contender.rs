@@ -57,15 +57,18 @@ pub trait Experiment: Sync {
 pub const WHOLE: &str = "swim";
 /// Name of the shipped configuration with whole nodes, over a model of QUIC.
 pub const QUIC: &str = "swim-quic";
+/// Name of the shipped configuration with whole nodes that encrypt with a shared key.
+pub const KEY: &str = "swim-key";
 /// Name of the shipped configuration on the bare engine.
 pub const ENGINE: &str = "swim-engine";
 
 /// Names of the contenders. There are two more kinds: `lifeguard-a2b4` is Lifeguard with other
 /// factors of the suspicion timeout, and `swim-without-quiet` is `swim-engine` without one
 /// mechanism.
-pub const NAMES: [&str; 13] = [
+pub const NAMES: [&str; 14] = [
     WHOLE,
     ENGINE,
+    KEY,
     QUIC,
     "swim2002",
     "lifeguard-baseline",
@@ -99,7 +102,7 @@ impl Contender {
         let base = Setup::memberlist_base();
         let family = |mechanisms| Setup::lifeguard_family(5, 1, mechanisms);
         let setup = match name {
-            WHOLE | ENGINE | QUIC => return Self::shipped(name, n, Profile::Lan),
+            WHOLE | ENGINE | KEY | QUIC => return Self::shipped(name, n, Profile::Lan),
             "swim2002" => Setup::swim2002(),
             "lifeguard-baseline" => Setup::lifeguard_baseline(),
             "lha-probe" => {
@@ -134,7 +137,7 @@ impl Contender {
     pub fn shipped(name: &str, n: u32, profile: Profile) -> Option<Self> {
         match name {
             WHOLE if n <= MAX_WHOLE_NODES => Some(Self::whole(name, profile)),
-            QUIC => Some(Self::whole(name, profile)),
+            KEY | QUIC => Some(Self::whole(name, profile)),
             WHOLE | ENGINE => Some(Self::engine(ENGINE, Setup::of(profile.options()))),
             _ => None,
         }
@@ -150,7 +153,8 @@ impl Contender {
     }
 
     fn whole(name: &str, profile: Profile) -> Self {
-        let equipment = Equipment { has_handshakes: name == QUIC, has_extensions: false };
+        let equipment =
+            Equipment { has_handshakes: name == QUIC, has_key: name == KEY, has_extensions: false };
         Self { name: name.to_owned(), kind: Kind::Whole(Box::new(profile.options()), equipment) }
     }
 

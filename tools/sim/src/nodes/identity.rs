@@ -1,9 +1,11 @@
-//! Names, addresses and incarnations of simulated members.
+//! Names, addresses, incarnations and the key of simulated members.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 
 use swim_core::Incarnation;
 use swim_core::engine::MemberIdx;
+use swim_node::swim_wire::seal::{Algorithm, Key, Keyring, Mode, Seal};
 
 /// Address of the first member. Each member has a host of its own.
 const FIRST_HOST: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
@@ -42,4 +44,12 @@ pub(super) fn epoch(member: MemberIdx, boot: u32) -> u32 {
 /// Returns the first incarnation of a run.
 pub(super) fn incarnation(member: MemberIdx, boot: u32) -> Incarnation {
     u64::from(epoch(member, boot)) << 32
+}
+
+/// Returns the encryption of one process, with the key that all members share.
+pub(crate) fn shared_seal(cluster: &str) -> Arc<Seal> {
+    let secret: [u8; 32] = std::array::from_fn(|byte| byte as u8);
+    let key = Key::new(Algorithm::Aes256Gcm, secret.into()).expect("a valid key");
+    let seal = Seal::new(cluster, Keyring::new(key), Mode::Require);
+    Arc::new(seal.expect("the system has random numbers"))
 }

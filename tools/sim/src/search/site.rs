@@ -2,21 +2,19 @@
 //! and record their events.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use swim_core::engine::MemberIdx;
 use swim_core::{MemberState, Time};
 use swim_kv::{Limits, Replicator};
 use swim_node::stored::{Change, Stored};
-use swim_node::swim_wire::seal::{Algorithm, Key, Keyring, Mode, Seal};
 use swim_node::{Config, Event, Reply, RequestError, RequestId};
 
 use super::history::{History, Listing, Process, Request};
 use super::schedule::{Action, Comeback, Ending, Schedule, Work};
 use super::work::number_of;
 use crate::node::Io;
-use crate::nodes::identity::{address, member_at, name};
+use crate::nodes::identity::{address, member_at, name, shared_seal};
 use crate::nodes::whole::{FIRST_TIME, WholeNode, WirePacket};
 use crate::rng::SimRng;
 use crate::world::{Moment, Observer};
@@ -142,12 +140,7 @@ impl<'a> Site<'a> {
         if cluster.zones > 0 {
             config.metadata.insert("zone".to_owned(), format!("z{}", host.0 % cluster.zones));
         }
-        if cluster.is_encrypted {
-            let secret: [u8; 32] = std::array::from_fn(|byte| byte as u8);
-            let key = Key::new(Algorithm::Aes256Gcm, secret.into()).expect("a valid key");
-            let seal = Seal::new(&config.cluster, Keyring::new(key), Mode::Require);
-            config.seal = Some(Arc::new(seal.expect("the system has random numbers")));
-        }
+        config.seal = cluster.is_encrypted.then(|| shared_seal(&config.cluster));
         stored.epoch = config.boot_epoch().max(stored.epoch + 1);
         config.stored = Some(stored.clone());
         config

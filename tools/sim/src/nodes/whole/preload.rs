@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use swim_core::engine::MemberIdx;
 use swim_core::{GossipMessage, Member, MemberState, Reachability};
+use swim_node::swim_wire::seal::{Mode, Seal};
 use swim_node::swim_wire::{Codec as _, ProtobufCodec};
 use swim_node::{BytesMut, NodeCore};
 
@@ -15,6 +16,7 @@ use crate::nodes::identity::{address, incarnation, name};
 /// Adds `members`, each with its boot number. The outputs of the join are dropped.
 pub(super) fn add_members(
     core: &mut NodeCore,
+    seal: Option<&Seal>,
     now: Instant,
     me: MemberIdx,
     members: &[(MemberIdx, u32)],
@@ -46,7 +48,10 @@ pub(super) fn add_members(
     let members = others().map(alive).chain([own.clone()]).collect();
     codec.append(&GossipMessage::Sync { members }, &mut packet);
     codec.append(&reached, &mut packet);
+    // The answer is plaintext, so the node accepts that for a moment.
+    seal.inspect(|it| it.set_mode(Mode::Send));
     core.handle_answer(now, request.id, &mut packet);
+    seal.inspect(|it| it.set_mode(Mode::Require));
     core.handle_stream_end(now, request.id, Ok(()));
 
     while core.poll_event().is_some() {}
