@@ -19,6 +19,9 @@ pub(crate) const GATHER: u32 = 10;
 const LONG_QUEUE: usize = 64;
 /// Maximum number of datagrams that a round sends to each target.
 const MOST_DATAGRAMS: usize = 4;
+/// The same two numbers while this node hurries. A round then sends almost all suspicions.
+const HURRIED_QUEUE: usize = 20;
+const MOST_HURRIED_DATAGRAMS: usize = 12;
 /// An empty queue frees its memory if it once held this many updates, as after a mass join. A
 /// shorter queue keeps its memory, so that gossip does not allocate.
 const RARE_QUEUE: usize = 512;
@@ -93,7 +96,12 @@ impl<P: Profile> Engine<P> {
         };
         // A long queue gets several datagrams for each target. After a healed partition or a mass
         // join, one datagram would take too many rounds.
-        let datagrams = (self.dissemination.queue.len() / LONG_QUEUE).clamp(1, MOST_DATAGRAMS);
+        let (per_datagram, most) = if self.detection.suspicions.needs_hurry(&self.cx) {
+            (HURRIED_QUEUE, MOST_HURRIED_DATAGRAMS)
+        } else {
+            (LONG_QUEUE, MOST_DATAGRAMS)
+        };
+        let datagrams = (self.dissemination.queue.len() / per_datagram).clamp(1, most);
         let mut last = LastSent::default();
         for &target in targets.iter() {
             let bytes_left = if datagrams > 1 {

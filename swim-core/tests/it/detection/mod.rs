@@ -4,6 +4,7 @@ mod confirmations;
 mod contacts;
 mod crash;
 mod death_report;
+mod hurry;
 mod isolation;
 mod local_health;
 mod monitors;

@@ -8,7 +8,7 @@ use swim_sim::contender::Contender;
 use swim_sim::network::Network;
 use swim_sim::nodes::whole::WholeNode;
 use swim_sim::oracle::Oracle;
-use swim_sim::scenarios::{Disturbance, Verdicts, VerdictsOutcome};
+use swim_sim::scenarios::{Disturbance, Verdicts, VerdictsOutcome, Zone};
 use swim_sim::world::World;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -125,6 +125,19 @@ fn mass_failures_are_known_within_seconds() {
     assert!(median(12, Disturbance::Crash(9), 5) < 7.0);
     assert!(median(100, Disturbance::HostFailure(50), 3) < 15.0);
     assert!(median(100, Disturbance::HostFailure(90), 3) < 30.0);
+}
+
+#[test]
+#[ignore = "needs --release"]
+fn silent_zone_is_known_almost_like_one_host() {
+    let swim = Contender::named("swim", 100).unwrap();
+    let mean = |victims, are_adjacent| {
+        let (network, limit) = (Network::default(), 60 * SECOND);
+        let zone = Zone { nodes: 100, network, victims, are_adjacent, is_crash: false, limit };
+        (0..5).map(|seed| swim.run(&zone, seed).all_know.unwrap()).sum::<f64>() / 5.0
+    };
+    let (one, random, adjacent) = (mean(1, false), mean(50, false), mean(50, true));
+    assert!(random.max(adjacent) < 1.3 * one, "{one}, {random}, {adjacent}");
 }
 
 #[test]

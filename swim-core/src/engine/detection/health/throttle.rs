@@ -122,6 +122,7 @@ impl<P: Profile> Engine<P> {
             }
             (throttle.earlier_time, throttle.renewed) = (throttle.time(now), Some(now));
             throttle.until = now + interval * LATE_INTERVALS;
+            self.detection.suspicions.hurry.hold_back();
         }
     }
 

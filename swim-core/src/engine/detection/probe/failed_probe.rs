@@ -20,9 +20,12 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Takes a search from the period's budget, if a new failure suggests a mass failure.
     pub(super) fn take_search(&mut self, now: Time, probe: &Probe) -> bool {
+        // Few nodes see a silent relay if only a tenth of the members is gone.
+        let many_may_have_failed = self.detection.suspicions.needs_hurry(self.cx)
+            || self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval);
         probe.has_reached_others()
             && self.cx.detects_isolation()
-            && self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval)
+            && many_may_have_failed
             && self.cx.budget.take_search()
     }
 

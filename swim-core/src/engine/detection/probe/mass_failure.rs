@@ -8,13 +8,17 @@ use crate::time::Time;
 /// Number of further members that are probed after each new failure, while many may have failed.
 /// The search grows if more than half of the members are gone, and ends by itself otherwise.
 const SEARCH_FANOUT: usize = 2;
+/// The same number while this node hurries. The search then grows if over a quarter are gone.
+const HURRIED_FANOUT: usize = 4;
 /// Number of places in the probe order within which the search looks for them.
 const SEARCH_PLACES: usize = 16;
 
 impl<P: Profile> Engine<P> {
-    /// Probes up to [`SEARCH_FANOUT`] Alive members at once, the next ones of the probe order. At
-    /// one probe a period, the last of many failed members would be found very late.
+    /// Probes a few Alive members at once, the next ones of the probe order. At one probe a
+    /// period, the last of many failed members would be found very late.
     pub(crate) fn search_for_failures<O: Output<P>>(&mut self, now: Time, out: &mut O) {
+        let hurries = self.detection.suspicions.needs_hurry(&self.cx);
+        let fanout = if hurries { HURRIED_FANOUT } else { SEARCH_FANOUT };
         let mut started = 0;
         for _ in 0..SEARCH_PLACES {
             let Some(member) = self.cx.table.next_target(&mut self.cx.rng) else { return };
@@ -23,7 +27,7 @@ impl<P: Profile> Engine<P> {
                 self.probe(now, member, out);
                 started += 1;
             }
-            if started == SEARCH_FANOUT {
+            if started == fanout {
                 return;
             }
         }
