@@ -6,9 +6,10 @@
     tools/scripts/compare_serf.py --agents 300 [--rate 8] [--pause 4] [--steps ...]
 
 The script runs four agents of one kind on loopback addresses, then four of the other. Both use
-their default LAN profile and their own commands. With `--agents`, it starts that many at a given
-rate, and then measures a crash, a silent host and a pause of a third (`crowd.py`). `taskset` selects
-the cores. The script ends all its agents, also when it is interrupted, and no other process.
+their default LAN profile, their own commands and a key, unless you pass `--plaintext`. With
+`--agents`, it starts that many at a given rate, and then measures a crash, a silent host and a pause
+of a third (`crowd.py`). `taskset` selects the cores. The script ends all its agents, also when it is
+interrupted, and no other process.
 
 Serf need not be installed. On Debian 13, this unpacks 0.10.1 for `--serf serf/usr/bin/serf`:
 
@@ -244,6 +245,7 @@ def main():
                         help=f"run only these steps: {' '.join(Comparison.STEPS)}; "
                              f"with --agents: {' '.join(crowd.STEPS)}, or none for the start alone")
     parser.add_argument("--runs", type=int, default=7, help="runs of each step among four agents (default: 7)")
+    parser.add_argument("--plaintext", action="store_true", help="give the agents no key")
     parser.add_argument("--quick", action="store_true", help="run each step once or twice, as a check")
     parser.add_argument("--logs", type=Path, help="keep the logs in this new folder")
     many = parser.add_argument_group("hundreds of agents")
@@ -275,15 +277,17 @@ def main():
     columns = {}
     for kind, program in programs.items():
         with Lab(program, args.logs) as lab:
+            agents = kind(program, args.base, lab, not args.plaintext)
             if args.agents is None:
-                comparison = Comparison(kind(program, args.base, lab), args.quick, args.runs)
+                comparison = Comparison(agents, args.quick, args.runs)
                 comparison.run(steps)
             else:
-                comparison = crowd.Crowd(kind(program, args.base, lab), args.agents, args.rate, args.pause, args.limit)
+                comparison = crowd.Crowd(agents, args.agents, args.rate, args.pause, args.limit)
                 comparison.run(steps, 1 if args.quick else 3)
             columns[kind.name] = comparison.column
     rows = list(dict.fromkeys(row for column in columns.values() for row in column))
-    print(f"\n| {args.agents or 4} agents, {len(os.sched_getaffinity(0))} cores | " + " | ".join(columns) + " |")
+    key = "without a key" if args.plaintext else "with a key"
+    print(f"\n| {args.agents or 4} agents {key}, {len(os.sched_getaffinity(0))} cores | " + " | ".join(columns) + " |")
     print("|---|" + "---|" * len(columns))
     for what in rows:
         print(f"| {what} | " + " | ".join(column.get(what, "-") for column in columns.values()) + " |")

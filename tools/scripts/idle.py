@@ -6,13 +6,16 @@
 
 Each host is a network namespace with one process of each kind. All run at once, so other work on
 the machine affects them alike. A wake-up is a voluntary context switch of any thread.
+The agents of swim and Serf have a key. The libraries have none, because only swim's could use it.
 Needs network namespaces, and `serf` on the search path: compare_serf.py says how to unpack it.
 """
 
 from __future__ import annotations
 
 import argparse
+import base64
 import contextlib
+import os
 import statistics
 import sys
 import time
@@ -33,6 +36,7 @@ KINDS = {
 }
 # Seconds in which the gossip about the joins ends. Without periodic gossip, foca needs the longest.
 SETTLE = 60
+SERF_KEY = base64.b64encode(os.urandom(32)).decode()
 
 
 @dataclass(frozen=True)
@@ -79,8 +83,10 @@ class Cluster:
             bind, seed = f"{host.ip}:{port}", f"{hosts[0].ip}:{port}"
             flags = [f"--bind={bind}", f"--join={seed}"]
             if kind == "agent":
+                flags.append(f"--keyring-file={lab.folder / 'keyring'}")
                 command = [str(lab.program), "agent", f"--name={host.ip}", *flags]
             elif kind == "serf":
+                flags.append(f"--encrypt={SERF_KEY}")
                 command = ["serf", "agent", f"--node={host.ip}", "--rpc-addr=127.0.0.1:0", *flags]
             else:
                 command = [str(libraries), kind, bind, seed, str(len(hosts))]
@@ -137,6 +143,8 @@ def main() -> None:
             parser.error(f"{program} is missing: the top of this script says how to build it")
     sandbox.isolate("setsid", *{"serf"}.intersection(args.kinds))
     with Lab(args.binary) as lab:
+        if "agent" in args.kinds:
+            lab.swim("keygen", "--out", "keyring")
         network, libraries = Network(), args.libraries.absolute()
         groups = [make_hosts(network, count) for count in args.members]
         clusters = [Cluster(lab, libraries, it, hosts) for hosts in groups for it in args.kinds]

@@ -1,4 +1,5 @@
 """Starts and queries the agents of `compare_serf.py`."""
+import base64
 import json
 import math
 import os
@@ -26,15 +27,16 @@ class FinishedCommand:
 class Kind:
     """Common part of both kinds of agents."""
 
-    def __init__(self, binary, base, lab):
+    def __init__(self, binary, base, lab, has_key):
         self.binary, self.base, self.lab, self.directory = binary, base, lab, lab.folder
+        self.key_flags = self.new_key() if has_key else []
 
     def start(self, index, join=None, handlers=(), timed=True):
         command = self.command(index, self.host(index), join and self.host(join), handlers)
         if not self.host(index).startswith("127."):
             sys.exit(f"{self.host(index)} is not a loopback address")
         # The kernel ends the agent if the script is killed, or interrupted within this start.
-        command = ["setpriv", "--pdeathsig", "KILL", *command]
+        command = ["setpriv", "--pdeathsig", "KILL", *command, *self.key_flags]
         agent = self.lab.start(f"{self.name}-{index}", command, timed=timed)
         agent.index, agent.name = index, f"n{index}"
         return agent
@@ -62,6 +64,10 @@ class Serf(Kind):
     change = rb"EventMember(?:Join|(?P<dead>Failed)): n(?P<index>\d+)"
     complete_lines = math.inf
 
+    def new_key(self):
+        """Returns the flags for a new key of AES-256-GCM."""
+        return [f"-encrypt={base64.b64encode(os.urandom(32)).decode()}"]
+
     def command(self, index, host, join, handlers):
         config = os.path.join(self.directory, f"serf-{index}.json")
         with open(config, "w", encoding="ascii") as f:
@@ -79,6 +85,11 @@ class Swim(Kind):
     joined, died = r"member joined.*member={}\b", r"member died.*member={}\b"
     change = rb": member (?:(?P<dead>died|left)|\w+) member=n(?P<index>\d+)"
     complete_lines = 1200  # see swim-node/src/view/log.rs
+
+    def new_key(self):
+        """Returns the flags for a new key of AES-256-GCM."""
+        self.lab.swim("keygen", "--out", "keyring")
+        return ["--keyring-file", os.path.join(self.directory, "keyring")]
 
     def listed(self, index):
         """Returns the indexes of the members that are alive or suspect, or None without an answer."""
