@@ -7,6 +7,9 @@
 Each client keeps one connection, and replaces values of 64 bytes one after another. CPU time is
 that of the whole agent. Bytes are those that Linux sends to the disk, in whole pages. The data
 directory is in `TMPDIR`, which must be on the disk that you want to measure.
+
+The cost hardly depends on the number of keys. Concurrent writes share one sync: a single client
+sends about 4,200 bytes to the disk for each write, and each of 16 clients about 600.
 """
 
 from __future__ import annotations

@@ -20,11 +20,13 @@ from .sources import Command, Figure, sim
 
 Entries = Iterator[Passage | Budget]
 DETAILS = "docs/internals/measurements.md"
+PAPERS = "tools/sim/PAPERS.md"
 
 
 def entries() -> Entries:
     """All passages and budgets."""
     yield from verdicts()
+    yield from zones()
     yield from peaks()
     yield from rivals()
     yield from leader()
@@ -47,7 +49,6 @@ def verdicts() -> Entries:
     table, time = "seconds until all report a failure, by members", "all know, median"
     crashes = {n: run.cell(time, disturbance="one process crashes") for n, run in runs.items()}
     yield Budget(table, "one process crashes", crashes)
-    yield Passage("simulated members report a `kill -9` |", [crashes[1000]], "README.md")
     for row in ("half of the hosts fall silent", "nine tenths fall silent", "three quarters crash"):
         yield Budget(table, row, by_size(time, row))
 
@@ -68,6 +69,16 @@ def verdicts() -> Entries:
         yield Budget(table, row, by_size(reports, row))
     yield Budget(table, "two groups and one bridge", by_size(reports, "two groups and a bridge"))
     yield Budget(table, "the same, one way", by_size(reports, "the same, one way"))
+
+
+def zones() -> Entries:
+    silent = [sim("zone", is_slow=True), sim("zone --nodes 600 --seeds 1", is_slow=True)]
+    runs = [*silent, sim("zone-crash --seeds 10", is_slow=True)]
+    yield Passage("| one member |", [run.cell("all know", victims="one") for run in runs])
+    for row in ("a tenth", "a third", "half"):
+        both = ("random", "adjacent")
+        cells = [run.cell("all know", victims=row, names=it) for run in runs for it in both]
+        yield Passage(f"| {row} of the members |", cells)
 
 
 def peaks() -> Entries:
@@ -121,37 +132,38 @@ def rivals() -> Entries:
     deaths, suspicions = each(run, "false deaths"), each(run, "false suspicions")[:2]
     yield Passage("for 10 minutes. | false deaths |", deaths)
     yield Passage("| false suspicions |", suspicions)
-    pairs = [deaths[0], suspicions[0], deaths[1], suspicions[1]]
-    yield Passage("at 20 % packet loss |", pairs, "README.md")
     yield Passage("| | | traffic of each |", each(run, "sent"))
 
-    options = "--seeds 1 --length 900s --against foca,foca-names"
+    options = "--seeds 1 --length 900s --against swim-key,foca,foca-names"
     runs = [sim(f"steady --nodes {n} {options}", is_slow=n > 100) for n in (10, 100, 1000)]
-    swim, foca, named = (
-        [run.cell("sent", contender=it) for run in runs] for it in ("swim", "foca", "foca-names")
+    with_key, swim, foca, named = (
+        [run.cell("sent", contender=it) for run in runs]
+        for it in ("swim-key", "swim", "foca", "foca-names")
     )
-    yield Passage("among 1,000 | |---|---|---|---| | swim |", swim)
+    yield Passage("| swim with a key |", with_key)
+    yield Passage("| swim without a key |", swim)
     yield Passage("| foca without names |", foca)
     yield Passage("| foca with names |", named)
-    yield Passage("among 10 / 100 / 1,000+ |", [swim[1], *foca], "README.md")
+    yield Passage("with a key / without |", [with_key[1], swim[1], foca[1]], "README.md")
 
 
 def papers() -> Entries:
     run = sim("load --nodes 56", is_slow=True)
     for after, column in [("in a period |", "sent, mean"), ("have an update |", "50 % suspect it")]:
         found = [run.cell(column, contender=it) for it in ("swim2002", "swim")]
-        yield Passage(after, [None, *found])
+        yield Passage(after, [None, *found], PAPERS)
 
     engine = "swim-engine"
     run = sim("lifeguard", is_slow=True)
     for after, column in [("| false positives | 1.53 % |", "FP 2"), ("sent | 98 % |", "bytes")]:
-        yield Passage(after, [run.cell(column, contender=it) for it in ("lifeguard", engine)])
+        found = [run.cell(column, contender=it) for it in ("lifeguard", engine)]
+        yield Passage(after, found, PAPERS)
     median, tail = (run.cell(f"first, {it}", contender=engine) for it in ("median", "99 %"))
     yield Budget(
         "Lifeguard's anomalies", "seconds until the first report", {"median": median, "p99": tail}
     )
     run = sim("lifeguard --quick")
-    yield Passage("with `--quick`, swim sends", [run.cell("bytes", contender=engine)])
+    yield Passage("with `--quick`, swim sends", [run.cell("bytes", contender=engine)], PAPERS)
     share = {"false_positives": run.cell("FP 2", contender=engine)}
     yield Budget("Lifeguard's anomalies", "among 32, in % of plain SWIM", share)
 
@@ -251,8 +263,20 @@ def joins() -> Entries:
     yield Passage("in a single run |", [run.cell("one view")])
     run = sim("reconnection --nodes 100")
     for row, hosts in [("one of 100", 1), ("all 100", 100)]:
-        found = [run.cell(it, cut_off=hosts) for it in ("all alive, median", "sent in a minute")]
-        yield Passage(f"| {row} |", found, DETAILS)
+        columns = {"seconds": "all alive, median", "kB_in_a_minute": "sent in a minute"}
+        cells = {name: run.cell(column, cut_off=hosts) for name, column in columns.items()}
+        yield Budget("return from an outage of two minutes", row, cells)
+
+    faults = "cargo test --config .cargo/driver-faults.toml -p swim-driver-faults"
+    test = Command(f"{faults} cost_of_starts -- --ignored --nocapture", is_slow=True)
+    for row, pattern in [
+        ("seconds of a mass start", "mass start: lists after # s"),
+        ("datagrams of each in a mass start", "datagrams of a member: #"),
+        ("seconds of a restart", "restart: lists after # s"),
+        ("datagrams of a restart", "restart: .* and # datagrams"),
+    ]:
+        by_size = {n: test.printed(f"{n}: {pattern}") for n in (250, 1000)}
+        yield Budget("starts until there are lists, by members", row, by_size)
 
     table = "seconds for joins among 2,000"
     run = sim("convergence --nodes 2000 --seeds 5 --against swim-quic", is_slow=True)

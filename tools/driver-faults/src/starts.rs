@@ -1,4 +1,4 @@
-//! Measures the traffic and the errors of starts in large clusters, for `measurements.md`.
+//! Measures the traffic and the errors of starts in large clusters, for `.ci/budgets/figures`.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -66,7 +66,8 @@ async fn cost_of_starts() {
         let rate = (datagrams() - before) as f64 / 2.0 / f64::from(size);
         let lists = 8 * SECOND + time_until_lists(&nodes).await;
         let all = datagrams() / u64::from(size);
-        println!("{size}: mass start: lists after {lists:?}, {too_sure} before the seed");
+        let seconds = lists.as_secs_f64();
+        println!("{size}: mass start: lists after {seconds:.2} s, {too_sure} before the seed");
         println!("{size}: datagrams of a member: {all} in all, {rate:.1}/s during the wait");
 
         let host = start(&network, folder, 2, 2).await;
@@ -78,7 +79,8 @@ async fn cost_of_starts() {
             to_all.sum::<u64>()
         };
         let (before, lists) = (sent(), time_until_lists(&host).await);
-        println!("{size}: restart: lists after {lists:?} and {} datagrams", sent() - before);
+        let seconds = lists.as_secs_f64();
+        println!("{size}: restart: lists after {seconds:.2} s and {} datagrams", sent() - before);
         assert!(lists < 10 * SECOND, "the longest wait for former members");
     }
 }

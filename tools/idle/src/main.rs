@@ -1,7 +1,11 @@
 //! Runs one member of a library for `tools/scripts/idle.py`, and prints the number of live members
 //! after each change.
 //!
-//! All libraries get the same runtime, and probe or gossip once a second.
+//! All libraries get the same runtime, and probe or gossip once a second. They are built at
+//! optimization level 3, and each member is a process with one thread.
+//!
+//! foca's identity is the address. `foca-quiet` lacks `periodic_gossip`, so its updates travel only
+//! with probes. swim has no key, because foca and chitchat cannot encrypt.
 
 #![forbid(unsafe_code)]
 

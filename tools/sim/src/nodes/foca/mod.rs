@@ -4,6 +4,11 @@
 //! All packets are datagrams. A member that leaves is Dead in other views, because foca does not
 //! distinguish the two, and foca does not report suspicions. No send blocks in foca, so a blocked
 //! node behaves like a held one.
+//!
+//! Without names, an identity is an address and a counter, as in foca's own example. The counter
+//! starts at 0, which saves 8 bytes a datagram. Names have 11 bytes, as swim's do here. foca's idle
+//! traffic stops growing at 1,000 members: the growing part is one datagram with members every
+//! 30 s, which is then full.
 
 mod identity;
 mod timers;
