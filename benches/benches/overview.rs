@@ -1,4 +1,5 @@
-//! A plain `cargo bench`: the protocol beside foca, the codec beside prost, and the transports.
+//! A plain `cargo bench`: the protocol beside foca, the codec beside prost, encryption beside ring
+//! and HTTP/2, and the transports.
 //!
 //! This target has the benchmarks of all subjects, so that a filter or `SWIM_SWEEP=1` finds them.
 
@@ -16,9 +17,10 @@ use swim_compare::Suite;
 
 /// The benchmarks that run without a filter. Each takes three seconds, and all should take less
 /// than four minutes.
-const DEFAULT_SET: [&str; 3] = [
+const DEFAULT_SET: [&str; 4] = [
     r"^scale/(ping, no updates|ping \+ 8 fresh|probe round.*|gossip.*|idle second)/.*/10{1,3}$",
     r"^codec/beside prost/(ping with 8 updates|whole view)/",
+    r"^seal/(aes-256-gcm beside ring|request)/",
     r"^transport/",
 ];
 

@@ -4,6 +4,7 @@
 //! Other implementations are in `benches/common`, so that they stay dev-dependencies.
 #![forbid(unsafe_code)]
 
+mod cpu_time;
 pub mod engine;
 pub mod hot;
 pub mod loopback;
@@ -16,6 +17,7 @@ pub mod protocol;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+pub use cpu_time::cpu_time;
 pub use node::{MemberVersion, Node, Wire};
 pub use operation::{Harness, Operation};
 

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use swim_benches::loopback::Loopback;
 use swim_benches::member::{Agent, Swim, TaggedAgent};
-use swim_benches::{Harness, Node, Operation, Stopwatch, packets};
+use swim_benches::{Harness, Node, Operation, Stopwatch, cpu_time, packets};
 
 use crate::foca::Foca;
 #[cfg(feature = "memberlist")]
 use crate::memberlist::Memberlist;
-use crate::timing::{Run, cpu_time, median, medians, medians_of_long_runs};
+use crate::timing::{Run, median, medians, medians_of_long_runs};
 
 /// The first columns of a row.
 pub(crate) const OURS: [&str; 3] = ["`NodeCore`", "agent", "agent with metadata"];

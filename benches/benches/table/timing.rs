@@ -3,8 +3,9 @@
 //! The implementations take turns, so that a slow phase affects all. Most batches end before the
 //! kernel switches to another thread, and the median ignores the rest.
 
-use std::fs;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use swim_benches::cpu_time;
 
 /// Runs a number of times, and returns the time without preparations.
 pub(crate) type Run<'a> = Box<dyn FnMut(u64) -> Duration + 'a>;
@@ -47,22 +48,6 @@ fn batch_size(run: &mut Run<'_>) -> u64 {
     let times = 8;
     let took = median((0..5).map(|_| cpu_time(|| _ = run(times)).as_secs_f64()).collect());
     ((BATCH.as_secs_f64() / took * times as f64) as u64).clamp(1, 4_096)
-}
-
-/// Returns the time that some work takes. On Linux, it leaves out the waits for a processor.
-pub(crate) fn cpu_time(work: impl FnOnce()) -> Duration {
-    let before = waited();
-    let start = Instant::now();
-    work();
-    let took = start.elapsed();
-    // A longer wait than the work was before or after it.
-    took.checked_sub(waited().saturating_sub(before)).unwrap_or(took)
-}
-
-/// Returns how long this thread has waited for a processor, or zero if that is unknown.
-fn waited() -> Duration {
-    let fields = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
-    Duration::from_nanos(fields.split(' ').nth(1).and_then(|it| it.parse().ok()).unwrap_or(0))
 }
 
 pub(crate) fn median(mut values: Vec<f64>) -> f64 {

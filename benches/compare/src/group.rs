@@ -6,8 +6,12 @@ use std::time::Duration;
 
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, BenchmarkId, Criterion};
+use swim_benches::cpu_time;
 
 use crate::table::{Cell, Figure, Table};
+
+/// About the length of a turn. Most turns end before the kernel switches to another thread.
+const TURN: Duration = Duration::from_millis(1);
 
 /// Benchmarks whose names have the same beginning; from [`Suite::group`](crate::Suite::group).
 pub struct Group<'a> {
@@ -40,6 +44,46 @@ impl<'a> Group<'a> {
             self.table.set(cell, Figure::Seconds(seconds));
         }
     }
+
+    /// Like [`measure`](Self::measure), for an operation and its peer. They take short turns, so
+    /// that their ratio withstands a busy machine. Criterion reports only the first.
+    pub fn measure_in_turns(
+        &mut self,
+        id: BenchmarkId,
+        (cell, mut run): (Cell, impl FnMut(u64) -> Duration),
+        (peer_cell, mut run_peer): (Cell, impl FnMut(u64) -> Duration),
+    ) {
+        let (mut samples, mut peer_samples, mut per_turn) = (Vec::new(), Vec::new(), 1);
+        self.criterion.bench_function(id, |bencher| {
+            bencher.iter_custom(|mut left| {
+                let mut all = Duration::ZERO;
+                while left > 0 {
+                    let times = left.min(per_turn);
+                    let took = take_turn(&mut run, times, &mut samples);
+                    take_turn(&mut run_peer, times, &mut peer_samples);
+                    per_turn = ((TURN.div_duration_f64(took) * times as f64) as u64).max(1);
+                    all += took;
+                    left -= times;
+                }
+                all
+            });
+        });
+        for (cell, samples) in [(cell, samples), (peer_cell, peer_samples)] {
+            if let Some(seconds) = median(samples) {
+                self.table.set(cell, Figure::Seconds(seconds));
+            }
+        }
+    }
+}
+
+/// Adds a sample, and returns its time.
+fn take_turn(run: impl FnOnce(u64) -> Duration, times: u64, samples: &mut Vec<Sample>) -> Duration {
+    let mut measured = Duration::ZERO;
+    let with_preparations = cpu_time(|| measured = run(times));
+    // One long operation can outlast a time slice, and then always includes a wait.
+    let took = measured.min(with_preparations);
+    samples.push(Sample { times, seconds_each: took.as_secs_f64() / times as f64 });
+    took
 }
 
 /// Repetitions of an operation that were timed together.

@@ -54,6 +54,11 @@ impl Suite {
         self.transport("QUIC", transport::shipped::quic());
     }
 
+    /// Measures requests with a key over UDP and TCP, beside HTTP/2 over rustls.
+    pub fn encrypted_requests(&mut self) {
+        transport::encrypted::bench(&mut self.group("seal/request"));
+    }
+
     /// Measures a transport: the round trip of a datagram, streams, a request and a join.
     ///
     /// `bind` returns a new transport for the node `n1` or `n2`, and gets its number. It is called

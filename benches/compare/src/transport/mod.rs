@@ -4,6 +4,8 @@
 //! depend on how fast the system wakes another thread.
 
 mod datagrams;
+pub(crate) mod encrypted;
+mod http2;
 mod nodes;
 pub(crate) mod shipped;
 mod streams;
@@ -34,7 +36,7 @@ pub(crate) fn bench<T: Transport>(
     benches.measure("datagram round trip", async { Ok(RoundTrip::new(bind().await?)) });
     benches.measure("stream of 1 KiB", async { Ok(Exchange::new(bind().await?, 1 << 10)) });
     benches.measure("stream of 1 MiB", async { Ok(Exchange::new(bind().await?, 1 << 20)) });
-    benches.measure("request", async { Request::new(bind().await?).await });
+    benches.measure("request", async { Request::new(bind().await?, None, 128).await });
     // The last one, because the tasks of its many transports may outlive it.
     benches.measure("join", async { Ok(Join(bind)) });
 }
