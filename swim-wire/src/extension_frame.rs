@@ -44,12 +44,17 @@ impl<'a> ExtensionFrame<'a> {
 
     pub(crate) fn append(self, to: &mut BytesMut) {
         let start = to.len();
-        to.put_bytes(0, self.len());
+        to.reserve(self.len());
+        // The payload can be large, so it is not zeroed first.
+        to.put_bytes(0, self.len() - self.payload.len());
         let out = &mut &mut to[start..];
         put_header(packet::FRAMES, self.body_len(), out);
         put_varint(field::EXTENSION, self.extension.into(), out);
         put_bytes(field::FROM, self.from.as_bytes(), out);
-        put_bytes(field::PAYLOAD, self.payload, out);
+        if !self.payload.is_empty() {
+            put_header(field::PAYLOAD, self.payload.len(), out);
+            to.extend_from_slice(self.payload);
+        }
     }
 
     fn decode(body: &'a [u8]) -> Result<Self, DecodeError> {

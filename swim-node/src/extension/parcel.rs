@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use swim_core::MemberId;
 
 use super::path::Need;
@@ -34,37 +35,37 @@ pub(crate) enum Parcel {
 
 impl Parcel {
     /// Sends the frame, or sends it again. After an error, the next repetition tries again.
-    pub(crate) fn send(&mut self, cx: &mut Context<'_>, to: &MemberId, frame: &[u8], need: Need) {
-        self.send_with(cx, to, frame.len(), need, |_| frame);
+    pub(crate) fn send(&mut self, cx: &mut Context<'_>, to: &MemberId, frame: &Bytes, need: Need) {
+        self.send_with(cx, to, frame.len(), need, |_| frame.clone());
     }
 
     /// Sends a frame of up to `len` bytes by datagram if it fits. A copy goes by stream if needed,
     /// unless the last copy is recent, under way or has arrived. `encode` builds the frame with the
     /// [`Need`] of its answer. The datagram always asks for `BestEffort`: if it arrives, its answer
     /// needs no stream.
-    pub(crate) fn send_with<F: AsRef<[u8]>>(
+    pub(crate) fn send_with(
         &mut self,
         cx: &mut Context<'_>,
         to: &MemberId,
         len: usize,
         need: Need,
-        encode: impl Fn(Need) -> F,
+        encode: impl Fn(Need) -> Bytes,
     ) {
         let has_sent_datagram =
-            cx.path(to).is_short(len) && cx.send(to, encode(Need::BestEffort).as_ref()).is_ok();
+            cx.path(to).is_short(len) && cx.send(to, &encode(Need::BestEffort)).is_ok();
         let has_recent_copy = matches!(self, Self::Sent(_, at) if cx.now() - *at < STREAM_PAUSE);
         if has_recent_copy || self.is_under_way() || self.has_arrived() {
             return;
         }
         let needs_stream = !has_sent_datagram || need == Need::Reliable;
         if needs_stream || cx.path(to).adds_cheap_copy(need) {
-            self.send_copy(cx, to, encode(need).as_ref());
+            self.send_copy(cx, to, &encode(need));
         }
     }
 
     /// Sends a copy by stream. If the path has no room, the parcel [waits](Self::is_waiting).
-    pub(crate) fn send_copy(&mut self, cx: &mut Context<'_>, to: &MemberId, frame: &[u8]) {
-        *self = match cx.start_transfer(to, frame) {
+    pub(crate) fn send_copy(&mut self, cx: &mut Context<'_>, to: &MemberId, frame: &Bytes) {
+        *self = match cx.start_shared_transfer(to, frame) {
             Ok(transfer) => Self::Sent(transfer, cx.now()),
             Err(SendError::Busy) => Self::Waiting,
             Err(_) => Self::NoCopy,

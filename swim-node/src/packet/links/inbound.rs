@@ -169,6 +169,10 @@ impl InboundLinks {
         self.receivers.contains_key(&id)
     }
 
+    pub(crate) fn has_incomplete_frame(&self, id: LinkId) -> bool {
+        self.receivers.get(&id).is_some_and(|it| !it.incomplete.is_empty())
+    }
+
     pub(crate) fn get_mut(&mut self, id: LinkId) -> Option<&mut Receiver> {
         self.receivers.get_mut(&id)
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use swim_core::MemberId;
 
 use super::packet::LaneId;
@@ -73,7 +74,7 @@ impl OutboundLinks {
         to: &MemberId,
         address: SocketAddr,
         extension: u32,
-        frame: &[u8],
+        frame: Bytes,
         tracker: Tracker,
         now: Instant,
     ) {

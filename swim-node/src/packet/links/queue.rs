@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 
-use bytes::BufMut as _;
+use bytes::{BufMut as _, Bytes};
 
 use super::packet::{CANCEL, LaneId, PART_HEADER};
 use super::transfer::Tracker;
@@ -16,7 +16,7 @@ const FRAME_COST: usize = 128;
 const MAX_RESTARTS: u8 = 3;
 
 struct Queued {
-    bytes: Vec<u8>,
+    bytes: Bytes,
     sent: usize,
     restarts: u8,
     tracker: Tracker,
@@ -64,9 +64,9 @@ impl Queue {
         self.lanes.get(&id).is_none_or(|lane| lane.unsent_bytes < LANE_BYTES[usize::from(id.class)])
     }
 
-    pub(super) fn push(&mut self, extension: u32, frame: &[u8], tracker: Tracker) {
+    pub(super) fn push(&mut self, extension: u32, frame: Bytes, tracker: Tracker) {
         let lane = self.lanes.entry(LaneId::of(extension, frame.len())).or_default();
-        let queued = Queued { bytes: frame.to_vec(), sent: 0, restarts: 0, tracker };
+        let queued = Queued { bytes: frame, sent: 0, restarts: 0, tracker };
         lane.unsent_bytes += queued.cost();
         lane.unsent.push_back(queued);
     }

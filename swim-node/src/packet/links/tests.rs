@@ -29,7 +29,7 @@ fn accept(inbound: &mut InboundLinks, number: usize, now: Instant) -> Option<Lin
 fn send(links: &mut Links, number: usize, len: usize, now: Instant) -> Transfer {
     let ((to, address), (transfer, tracker)) = (member(number), Transfer::new());
     assert!(links.outbound.has_room(&to, EXTENSION, len, now));
-    links.outbound.send(&to, address, EXTENSION, &vec![len as u8; len], tracker, now);
+    links.outbound.send(&to, address, EXTENSION, vec![len as u8; len].into(), tracker, now);
     transfer
 }
 
