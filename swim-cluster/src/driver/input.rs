@@ -56,8 +56,9 @@ pub(crate) enum Input {
 pub(crate) enum LinkInput {
     /// The stream of an inbound link, after its first packet.
     Accepted(BoxStream),
-    /// Whole packets with their headers. The reply is their number, if the core accepts them all.
-    Packets(BytesMut, oneshot::Sender<usize>),
+    /// Whole packets with their headers. If the core accepts them all, the reply says whether a
+    /// frame is incomplete.
+    Packets(BytesMut, oneshot::Sender<bool>),
     /// The bytes that have come back on a link of this node.
     Acks(Vec<u8>),
     End(Result<(), StreamFailure>),

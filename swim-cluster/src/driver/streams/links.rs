@@ -1,7 +1,7 @@
 //! Moves the bytes of links. Each link is a task. The core has their queues, limits and timeouts.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -19,12 +19,15 @@ use crate::driver::dyn_transport::{BoxStream, DynTransport};
 use crate::driver::input::{Input, LinkInput};
 use crate::driver::streams::exchange::{Exchange, Failure};
 use crate::driver::streams::frame::ReadError;
+use crate::driver::streams::link_acks::PendingAcks;
 use crate::util::panics::catch_future;
 
 /// Size limit of a packet on a link, in bytes: four times what a node sends, for other codecs.
 const MAX_PACKET: usize = 128 << 10;
-/// Bytes of waiting packets that are written in one call, and the most that one call reads.
-const BATCH_BYTES: usize = 64 << 10;
+/// Number of waiting packets that are written in one call: a window of small ones.
+const BATCH_PACKETS: usize = 16;
+/// The most bytes that one call reads.
+const READ_BYTES: usize = 64 << 10;
 /// Bytes that an idle link keeps for reading.
 const IDLE_BYTES: usize = 512;
 
@@ -110,16 +113,16 @@ impl Links {
             }
             LinkInput::Accepted(_) => {}
             LinkInput::Packets(mut packets, reply) => {
-                let mut count = 0;
                 while let Ok(Some(len)) = first_len(&packets) {
                     if !core.handle_link_packet(now, id, &mut packets[FRAME_HEADER_LEN..len]) {
                         return;
                     }
                     packets.advance(len);
-                    count += 1;
                 }
+                // The link's task can then reuse the memory.
+                drop(packets);
                 // An error means that the link was closed.
-                let _ = reply.send(count);
+                let _ = reply.send(core.has_incomplete_frame(id));
             }
             LinkInput::Acks(acks) => acks.iter().for_each(|it| core.handle_link_ack(now, id, *it)),
             LinkInput::End(result) => {
@@ -157,17 +160,33 @@ async fn write_packets(
     mut packets: mpsc::UnboundedReceiver<BytesMut>,
     mut writer: impl AsyncWrite + Unpin,
 ) -> io::Result<()> {
-    while let Some(first) = packets.recv().await {
-        let (mut batch, mut next) =
-            (Vec::with_capacity(FRAME_HEADER_LEN + first.len()), Some(first));
-        while let Some(packet) = next {
-            batch.extend(encode_frame_header(packet.len()).map_err(io::Error::other)?);
-            batch.extend_from_slice(&packet);
-            exchange.meter.stream_bytes_sent.add(packet.len());
-            next = if batch.len() < BATCH_BYTES { packets.try_recv().ok() } else { None };
-        }
-        writer.write_all(&batch).await?;
+    let mut batch = Vec::new();
+    while packets.recv_many(&mut batch, BATCH_PACKETS).await > 0 {
+        exchange.meter.stream_bytes_sent.add(batch.iter().map(BytesMut::len).sum());
+        write_batch(&mut writer, &batch).await?;
         writer.flush().await?;
+        batch.clear();
+    }
+    Ok(())
+}
+
+/// Writes packets with their headers in one call, if the stream has room for them.
+async fn write_batch(
+    writer: &mut (impl AsyncWrite + Unpin),
+    packets: &[BytesMut],
+) -> io::Result<()> {
+    let headers = packets.iter().map(|packet| encode_frame_header(packet.len()));
+    let headers: Vec<_> = headers.collect::<Result<_, _>>().map_err(io::Error::other)?;
+    let parts = headers.iter().zip(packets).flat_map(|(header, packet)| [&header[..], packet]);
+    if !writer.is_write_vectored() {
+        return writer.write_all(&Vec::from_iter(parts).concat()).await;
+    }
+    let mut parts = &mut Vec::from_iter(parts.map(IoSlice::new))[..];
+    while !parts.is_empty() {
+        match writer.write_vectored(parts).await? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            len => IoSlice::advance_slices(&mut parts, len),
+        }
     }
     Ok(())
 }
@@ -191,35 +210,36 @@ async fn receive(
     id: LinkId,
     mut stream: BoxStream,
 ) -> Result<(), Failure> {
-    // The packet that has opened the link is acknowledged first.
-    let (mut buffer, mut accepted) = (BytesMut::new(), 1_usize);
-    let mut room = IDLE_BYTES;
+    let (mut buffer, mut room, mut acks) = (BytesMut::new(), IDLE_BYTES, PendingAcks::new());
     loop {
-        while accepted > 0 {
-            let ack = u8::try_from(accepted).unwrap_or(u8::MAX);
-            stream.write_u8(ack).await?;
-            stream.flush().await?;
-            accepted -= usize::from(ack);
-        }
         buffer.reserve(room);
-        match (&mut stream).take(BATCH_BYTES as u64).read_buf(&mut buffer).await? {
-            0 => return Ok(()),
-            len => room = (2 * len).clamp(IDLE_BYTES, BATCH_BYTES),
+        let mut reader = (&mut stream).take(READ_BYTES as u64);
+        // Bytes that have already arrived come first, so that one acknowledgement covers them too.
+        let read = tokio::select! {
+            biased;
+            len = reader.read_buf(&mut buffer), if !acks.is_full() => Some(len?),
+            () = acks.due() => None,
+        };
+        match read {
+            None => acks.send(&mut stream).await?,
+            Some(0) => return Ok(()),
+            Some(len) => room = (2 * len).clamp(IDLE_BYTES, READ_BYTES),
         }
-        let mut end = 0;
+        let (mut count, mut end) = (0, 0);
         while let Some(len) = first_len(&buffer[end..])? {
             exchange.meter.stream_bytes_received.add(len - FRAME_HEADER_LEN);
+            count += 1;
             end += len;
         }
-        if end > 0 {
+        if count > 0 {
             let (reply, replied) = oneshot::channel();
             // An error means that the driver has ended, and drops the reply.
             let _ = exchange
                 .inputs
                 .send(Input::Link(id, LinkInput::Packets(buffer.split_to(end), reply)))
                 .await;
-            let Ok(count) = replied.await else { return Ok(()) };
-            accepted = count;
+            let Ok(is_within_frame) = replied.await else { return Ok(()) };
+            acks.add(count, end, is_within_frame);
         }
     }
 }

@@ -4,6 +4,7 @@
 pub(crate) mod client;
 pub(crate) mod exchange;
 mod frame;
+mod link_acks;
 pub(crate) mod links;
 mod minimum_rate;
 mod other_protocol;
