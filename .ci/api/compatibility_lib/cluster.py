@@ -21,9 +21,9 @@ class Cluster:
         self.agents: dict[str, Agent] = {}
         self.first_key = self.keygen("first.key")
 
-    def keygen(self, name: str) -> str:
+    def keygen(self, name: str, *arguments: str) -> str:
         """Writes a new key to a file, by the old program, and returns its id."""
-        return self.lab.swim("keygen", "--out", name).strip()
+        return self.lab.swim("keygen", "--out", name, *arguments).strip()
 
     def add(self, name: str, *arguments: str) -> Agent:
         """Starts an agent. Its name begins with its kind. A restart finds the files it left."""
