@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 
+use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
 use super::error::OpenError;
@@ -34,7 +35,9 @@ pub(super) struct RecvSessions {
     open: Vec<Vec<Session>>,
     /// Their positions, without the names. This table does move when it grows.
     index: HashTable<u32>,
-    hasher: RandomState,
+    /// It has a random seed. SipHash would take a tenth of the time to decrypt a ping, and only a
+    /// holder of the key can add names.
+    hasher: FixedState,
     /// Index of the next candidate for replacement.
     hand: usize,
     closed: Closed,
@@ -60,7 +63,7 @@ impl RecvSessions {
         Self {
             open: Vec::new(),
             index: HashTable::new(),
-            hasher: RandomState::new(),
+            hasher: FixedState::with_seed(RandomState::new().hash_one(())),
             hand: 0,
             closed,
             room,

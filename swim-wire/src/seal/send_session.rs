@@ -1,15 +1,16 @@
 //! The session in which this process encrypts: its ID, its keys and the next sequence numbers.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use bytes::BytesMut;
 
 use super::carrier::{Carrier, Series};
-use super::cipher::Cipher;
 use super::error::SealError;
 use super::header::{Aad, HEADER_LEN, Header, OVERHEAD, Origin, SessionId};
 use super::key::Key;
 use super::key_id::KeyId;
+use super::secret_memory::{KeptCipher, then_clear_stack};
 
 /// Maximum number of packets per session and carrier. At 1,000 packets a second, a session lasts
 /// three days. If all packets had 16 MiB, one key would encrypt 2^48 AES blocks. An attacker could
@@ -31,19 +32,22 @@ pub(super) struct SendSession {
 /// Key and sequence numbers of one carrier. Streams are slower than datagrams. If both shared their
 /// sequence numbers, packets of streams would arrive behind the replay window.
 struct Lane {
-    cipher: Cipher,
+    cipher: KeptCipher,
     /// The next sequence number. It keeps growing above [`PACKETS`], but such numbers are never
     /// used.
     next: AtomicU64,
 }
 
 impl SendSession {
-    pub(super) fn new(key: &Key, origin: Origin, number: u16) -> Self {
+    pub(super) fn new(key: &Key, origin: Origin, number: u16) -> Arc<Self> {
         let session = SessionId::new(origin, number);
-        let lane = |series| Lane { cipher: key.cipher(session, series), next: AtomicU64::new(0) };
+        let lane = |series| Lane {
+            cipher: then_clear_stack(|| KeptCipher::new(key.cipher(session, series))),
+            next: AtomicU64::new(0),
+        };
         let [datagrams, streams, chains] =
             [Series::Datagrams, Series::Streams, Series::Chains].map(lane);
-        Self { key: key.id(), session, datagrams, streams, chains }
+        Arc::new(Self { key: key.id(), session, datagrams, streams, chains })
     }
 
     pub(super) fn key(&self) -> KeyId {
@@ -86,7 +90,7 @@ impl SendSession {
         packet[..HEADER_LEN].copy_from_slice(&header);
         let (text, tag) = packet[HEADER_LEN..].split_at_mut(len);
         let aad = Aad::new(&header, carrier.question(), cluster);
-        tag.copy_from_slice(&self.lane(series).cipher.seal(counter, aad.bytes(), text));
+        tag.copy_from_slice(&self.lane(series).cipher.get().seal(counter, aad.bytes(), text));
         Ok(())
     }
 

@@ -47,7 +47,7 @@ struct Cluster {
 /// change their keys.
 ///
 /// A member must decrypt only unchanged packets that another member encrypted for this carrier, and
-/// each only once. Rejected packets must stay unchanged.
+/// each only once. Rejected packets must stay unchanged, but `ring` may clear a forged one.
 pub fn sealed(bytes: &[u8]) {
     let mut source = Source::new(bytes);
     let mut cluster = Cluster::new();
@@ -126,7 +126,7 @@ impl Cluster {
                 let late = matches!(error, OpenError::TooOld { next, counter }
                     if next - u64::from(counter) > REPLAY_WINDOW);
                 assert!(!is_acceptable || late, "a valid packet is rejected: {error}");
-                assert_eq!(bytes, packet.encrypted, "a rejected packet was changed");
+                assert_unchanged(&bytes, &packet.encrypted, &error);
             }
         }
         self.assert_sessions_bounded();
@@ -182,7 +182,7 @@ impl Cluster {
                 assert!(!is_sealed(&bytes) && mode != Mode::Require, "a forged packet is accepted");
                 assert_eq!((opened.packet, opened.key), (&bytes[..], None));
             }
-            Err(_) => assert_eq!(forged, bytes, "a rejected packet was changed"),
+            Err(error) => assert_unchanged(&forged, &bytes, &error),
         }
         self.seals[to].set_mode(Mode::Require);
         assert_eq!(
@@ -251,4 +251,10 @@ fn seal(keys: &[Key]) -> Seal {
 
 fn carrier(source: &mut Source<'_>) -> Carrier {
     if source.flag() { Carrier::Stream } else { Carrier::Datagram }
+}
+
+fn assert_unchanged(rejected: &[u8], original: &[u8], error: &OpenError) {
+    let is_cleared = *error == OpenError::Forged
+        && rejected[HEADER..][..rejected.len() - OVERHEAD].iter().all(|it| *it == 0);
+    assert!(rejected == original || is_cleared, "a rejected packet was changed");
 }

@@ -80,6 +80,7 @@ async fn read(mut body: RecvStream) -> Result<Vec<u8>, h2::Error> {
 /// Returns the client's and the server's end of a connection on loopback.
 async fn connect() -> Outcome<[TlsStream<TcpStream>; 2]> {
     let cipher_suites = vec![ring::cipher_suite::TLS13_AES_256_GCM_SHA384];
+    #[expect(deprecated, reason = "only for its lack of post-quantum algorithms")]
     let provider = Arc::new(CryptoProvider { cipher_suites, ..ring::default_provider() });
     let identity = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
     let key = PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
