@@ -14,6 +14,9 @@ use tokio::time::{Instant, sleep_until};
 const PAUSE: Duration = Duration::from_millis(1);
 /// Bytes from which nothing waits: a quarter of a sender's largest window.
 const MAX_BYTES: usize = 128 << 10;
+/// Age from which an acknowledgement goes before further packets. A slow receiver may always find
+/// some, and its sender would take the silence for a broken link.
+const MAX_DELAY: Duration = Duration::from_millis(5);
 
 /// The packets that the core has accepted, and that are not yet acknowledged.
 pub(super) struct PendingAcks {
@@ -22,30 +25,36 @@ pub(super) struct PendingAcks {
     /// A sender that stops within a frame may have a full window, and then needs the answer.
     is_within_frame: bool,
     pause_end: Instant,
+    /// When the first of them was accepted.
+    oldest: Instant,
 }
 
 impl PendingAcks {
     /// Begins with the packet that has opened the link.
     pub(super) fn new() -> Self {
-        Self { packets: 1, bytes: 0, is_within_frame: false, pause_end: Instant::now() }
+        let now = Instant::now();
+        Self { packets: 1, bytes: 0, is_within_frame: false, pause_end: now, oldest: now }
     }
 
     pub(super) fn add(&mut self, packets: usize, bytes: usize, is_within_frame: bool) {
+        if self.packets == 0 {
+            self.oldest = Instant::now();
+        }
         self.packets += packets;
         self.bytes += bytes;
         self.is_within_frame = is_within_frame;
     }
 
     /// Returns true if they must be sent before packets that have already arrived are read.
-    pub(super) fn is_full(&self) -> bool {
-        self.bytes >= MAX_BYTES
+    pub(super) fn is_urgent(&self) -> bool {
+        self.bytes >= MAX_BYTES || self.packets > 0 && self.oldest.elapsed() >= MAX_DELAY
     }
 
     /// Waits until they must be sent, if no further packet arrives.
     pub(super) async fn due(&self) {
         if self.packets == 0 {
             std::future::pending::<()>().await;
-        } else if !self.is_within_frame && !self.is_full() && Instant::now() < self.pause_end {
+        } else if !self.is_within_frame && !self.is_urgent() && Instant::now() < self.pause_end {
             sleep_until(self.pause_end).await;
         }
     }
@@ -89,14 +98,29 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn steady_packets_do_not_delay_the_oldest_ack() {
+        let mut acks = PendingAcks::new();
+        next(&mut acks).await;
+        sleep(MAX_DELAY).await;
+        for _ in 0..5 {
+            acks.add(1, 100, false);
+            assert!(!acks.is_urgent());
+            sleep(MAX_DELAY / 5).await;
+        }
+        assert!(acks.is_urgent());
+        assert_eq!(next(&mut acks).await, (Duration::ZERO, vec![5]));
+        assert!(!acks.is_urgent());
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn incomplete_frame_or_many_bytes_end_the_pause() {
         let mut acks = PendingAcks::new();
         next(&mut acks).await;
         for (bytes, is_within_frame) in [(1, true), (MAX_BYTES, false)] {
             acks.add(4, bytes, is_within_frame);
-            assert_eq!(acks.is_full(), !is_within_frame);
+            assert_eq!(acks.is_urgent(), !is_within_frame);
             assert_eq!(next(&mut acks).await, (Duration::ZERO, vec![4]));
         }
-        assert!(!acks.is_full());
+        assert!(!acks.is_urgent());
     }
 }

@@ -217,7 +217,7 @@ async fn receive(
         // Bytes that have already arrived come first, so that one acknowledgement covers them too.
         let read = tokio::select! {
             biased;
-            len = reader.read_buf(&mut buffer), if !acks.is_full() => Some(len?),
+            len = reader.read_buf(&mut buffer), if !acks.is_urgent() => Some(len?),
             () = acks.due() => None,
         };
         match read {
