@@ -105,6 +105,8 @@ fn good_version_repairs_a_broken_one() {
     let last: Value = serde_json::from_str(stdout(&failed).lines().last().unwrap()).unwrap();
     assert_eq!((&last["reasons"], &last["not_started"]), (&json!({"b": "failed"}), &json!(["c"])));
     until_states(&a, &["passing", reason, "passing"]);
+    let problems = a.get("/v1/info")["problems"].to_string();
+    assert!(problems.contains("1 service with a failed deploy"), "{problems}");
 
     // Without a wait, `c` could still see both others as out.
     let printed = succeeded(&deploy(&a, "echo v2", &["--batch=1", "--skip=c"]));
@@ -211,7 +213,11 @@ fn long_output_is_no_failure() {
     until_states(&a, &["passing"]);
     a.until_synced();
     succeeded(&deploy(&a, "", &["--batch=1"]));
-    assert_fails(&a.run(&["query", "deploy", "--service=wbe"]), 1, "no member has \"wbe\"");
+    assert_fails(
+        &a.run(&["query", "deploy", "--service=wbe"]),
+        1,
+        "no member has the service \"wbe\"",
+    );
 }
 
 #[test]

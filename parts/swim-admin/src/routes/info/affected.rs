@@ -21,6 +21,9 @@ pub struct Affected {
     /// Services with a check that warns on a live member.
     #[serde(default)]
     pub warning_services: Names,
+    /// Services that a failed deploy keeps out on a live member.
+    #[serde(default)]
+    pub failed_deploys: Names,
 }
 
 /// Some members or services.
@@ -54,6 +57,7 @@ pub(super) fn find(admin: &Admin) -> Affected {
     #[cfg(feature = "catalog")]
     if let Some(catalog) = &admin.catalog {
         add_services(catalog, &mut affected);
+        catalog.failed_deploys().iter().for_each(|service| affected.failed_deploys.add(service));
     }
     affected
 }

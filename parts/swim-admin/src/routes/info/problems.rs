@@ -184,6 +184,11 @@ fn add_warnings(info: &InfoBody, affected: &Affected, problems: &mut Vec<Problem
         let text = format!("{} without a healthy instance", count(unavailable.count, "service"));
         problems.push(warning(text, "").of_services(unavailable));
     }
+    let deploys = &affected.failed_deploys;
+    if deploys.count > 0 {
+        let text = format!("{} with a failed deploy", count(deploys.count, "service"));
+        problems.push(warning(text, "").of_services(deploys));
+    }
     let warned = &affected.warning_services;
     if warned.count > 0 {
         let text = format!("{} with a warning", count(warned.count, "service"));

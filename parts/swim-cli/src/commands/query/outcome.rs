@@ -53,7 +53,7 @@ impl fmt::Display for Why {
             Self::Declined(reason) if reason == "last_instance" => write!(
                 f,
                 "{}: repair another one, or accept the outage with `swim service maintenance ID \
-                 on` on that host",
+                 on` on that host, and `off` after the deploy",
                 reason_text(reason)
             ),
             Self::DeployFailed(reason) => f.write_str(reason),

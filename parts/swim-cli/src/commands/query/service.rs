@@ -33,7 +33,9 @@ pub(super) fn hosts(client: &Client, service: &str) -> Result<BTreeSet<String>, 
     let mut hosts = members(instances.into_iter().chain(other_instances).chain(on_dead_members));
     hosts.extend(marked);
     if hosts.is_empty() {
-        return Err(Failure::Failed(format!("nothing was sent: no member has {service:?}")));
+        return Err(Failure::Failed(format!(
+            "nothing was sent: no member has the service {service:?}"
+        )));
     }
     Ok(hosts)
 }
