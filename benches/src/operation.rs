@@ -71,7 +71,7 @@ impl Operation {
         }
     }
 
-    /// Returns the name of its row in the printed tables and in `docs/internals/measurements.md`.
+    /// Returns the name of its row in the printed tables and in `benches/README.md`.
     pub fn label(self) -> &'static str {
         match self {
             Self::Ping => "answer a ping",
@@ -89,7 +89,7 @@ impl Operation {
         }
     }
 
-    /// Returns whether all implementations have the same task. `docs/internals/measurements.md`
+    /// Returns whether all implementations have the same task. `benches/README.md`
     /// explains the differences.
     pub fn is_equal_work(self) -> bool {
         matches!(self, Self::Ping | Self::PingKnown | Self::Gossip | Self::Decode | Self::Encode)

@@ -1,5 +1,5 @@
 //! Prints the figures of one run as Markdown: `swim` and its peers at each cluster size, the ratios
-//! of `docs/internals/measurements.md`, and the time of the kernel.
+//! of `benches/README.md`, and the time of the kernel.
 //!
 //! Run it with `cargo bench --bench table [--features memberlist] [-- --quick]`. It takes a few
 //! minutes, or seconds with `--quick`. Progress goes to stderr.
@@ -42,7 +42,7 @@ fn main() -> ExitCode {
     if !cfg!(feature = "memberlist") {
         println!(
             "This run leaves out memberlist-core, which is often faster than foca in large clusters. \
-             For the ratios of docs/internals/measurements.md, add `--features memberlist`.\n"
+             For the ratios of benches/README.md, add `--features memberlist`.\n"
         );
     }
     let figures = measure::all(&effort);

@@ -14,7 +14,7 @@ pub(crate) fn figures(rows: &[Row]) -> String {
     text
 }
 
-/// Returns the table of `docs/internals/measurements.md`, for all times that have a peer.
+/// Returns the table of `benches/README.md`, for all times that have a peer.
 pub(crate) fn ratios(rows: &[Row], sizes: &[usize]) -> String {
     let mut text = format!(
         "Relative to the fastest peer among {} members, so swim is faster below 1. \
@@ -36,7 +36,7 @@ pub(crate) fn ratios(rows: &[Row], sizes: &[usize]) -> String {
         cells.push(slashed(rows.iter().map(|row| ratio(row.figures[1] / row.figures[NAMED_FOCA]))));
         text += &line(&cells);
     }
-    text + "\n† Unequal work. docs/internals/measurements.md explains that, and the columns.\n"
+    text + "\n† Unequal work. benches/README.md explains that, and the columns.\n"
 }
 
 fn fastest_peer(row: &Row) -> Option<(&'static str, f64)> {
