@@ -132,13 +132,14 @@ mod tests {
         path
     }
 
-    #[cfg(unix)]
+    #[cfg(target_os = "linux")]
     #[tokio::test(start_paused = true)]
     async fn slow_search_starts_no_empty_directory() {
         let place = tempfile::tempdir().unwrap();
         let (own, pipe) = (place.path().join("new"), place.path().join("old").join(MARK_FILE));
         fs::create_dir(pipe.parent().unwrap()).unwrap();
-        assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+        // A child process would hold the locks of other tests for a moment.
+        rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).unwrap();
         let hang = async {
             // This returns when the search has opened the pipe.
             let writer = tokio::task::spawn_blocking(|| fs::File::create(pipe)).await;
