@@ -442,7 +442,9 @@ pub struct QueryAnswer {
     #[prost(bytes = "vec", optional, tag = "5")]
     pub payload: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     /// Why there is no answer: 1 no handler for such queries, 2 the handler failed, 3 too many queries
-    /// are waiting. Unknown numbers are reasons too. 0 means no reason; ignored if there is a payload.
+    /// are waiting, 4 another deploy runs, 5 a deploy would take the last healthy instance. Unknown
+    /// numbers count as 2, and so do 4 and 5 in a signature. 0 means no reason; ignored if there is a
+    /// payload.
     #[prost(uint32, tag = "6")]
     pub declined: u32,
 }
