@@ -26,6 +26,8 @@ use crate::util::panics::catch_future;
 const MAX_PACKET: usize = 128 << 10;
 /// Number of waiting packets that are written in one call: a window of small ones.
 const BATCH_PACKETS: usize = 16;
+/// Bytes that are joined for one call, if a stream cannot write them in place.
+const COPY_BYTES: usize = 64 << 10;
 /// The most bytes that one call reads.
 const READ_BYTES: usize = 64 << 10;
 /// Bytes that an idle link keeps for reading.
@@ -163,24 +165,25 @@ async fn write_packets(
     let mut batch = Vec::new();
     while packets.recv_many(&mut batch, BATCH_PACKETS).await > 0 {
         exchange.meter.stream_bytes_sent.add(batch.iter().map(BytesMut::len).sum());
-        write_batch(&mut writer, &batch).await?;
+        if writer.is_write_vectored() {
+            write_in_place(&mut writer, &batch).await?;
+            batch.clear();
+        } else {
+            write_copies(&mut writer, batch.drain(..)).await?;
+        }
         writer.flush().await?;
-        batch.clear();
     }
     Ok(())
 }
 
 /// Writes packets with their headers in one call, if the stream has room for them.
-async fn write_batch(
+async fn write_in_place(
     writer: &mut (impl AsyncWrite + Unpin),
     packets: &[BytesMut],
 ) -> io::Result<()> {
     let headers = packets.iter().map(|packet| encode_frame_header(packet.len()));
     let headers: Vec<_> = headers.collect::<Result<_, _>>().map_err(io::Error::other)?;
     let parts = headers.iter().zip(packets).flat_map(|(header, packet)| [&header[..], packet]);
-    if !writer.is_write_vectored() {
-        return writer.write_all(&Vec::from_iter(parts).concat()).await;
-    }
     let mut parts = &mut Vec::from_iter(parts.map(IoSlice::new))[..];
     while !parts.is_empty() {
         match writer.write_vectored(parts).await? {
@@ -189,6 +192,24 @@ async fn write_batch(
         }
     }
     Ok(())
+}
+
+/// Joins packets with their headers for few calls. It frees each packet before it waits, so that a
+/// slow member costs no second copy of a window.
+async fn write_copies(
+    writer: &mut (impl AsyncWrite + Unpin),
+    packets: impl Iterator<Item = BytesMut>,
+) -> io::Result<()> {
+    let mut bytes = Vec::new();
+    for packet in packets {
+        bytes.extend(encode_frame_header(packet.len()).map_err(io::Error::other)?);
+        bytes.extend_from_slice(&packet);
+        drop(packet);
+        if bytes.len() >= COPY_BYTES {
+            writer.write_all(&std::mem::take(&mut bytes)).await?;
+        }
+    }
+    writer.write_all(&bytes).await
 }
 
 async fn read_acks(
