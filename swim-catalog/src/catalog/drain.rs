@@ -54,8 +54,10 @@ pub struct Drain {
 /// Returns true if no other live or dead member has an instance or a mark, and that is known.
 fn has_no_other_host(catalog: &Catalog, service: &str) -> bool {
     let (own, key) = (catalog.node().name(), format!("{}{service}", PublishedMark::PREFIX));
-    let copies = catalog.node().kv().all();
-    let marked = copies.iter().filter(|(_, keys)| keys.get(&key).is_some());
+    let (members, copies) = (catalog.node().members(), catalog.node().kv().all());
+    let has_left =
+        |member| members.views().get(member).is_some_and(|it| it.state() == MemberState::Left);
+    let marked = copies.iter().filter(|(it, keys)| keys.get(&key).is_some() && !has_left(it));
     let index = catalog.index();
     let (live, dead) = (index.instances(service), index.dead.listings(Some(service)));
     let hosts = live.iter().chain(dead.iter()).map(Listing::member);

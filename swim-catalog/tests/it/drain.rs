@@ -85,12 +85,15 @@ async fn wait_ends_when_the_other_host_leaves() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn marked_host_without_instance_is_another_host() {
-    let (_nodes, catalogs) = cluster(&Network::new(), 2).await;
+async fn marked_host_without_instance_counts_until_it_leaves() {
+    let (nodes, catalogs) = cluster(&Network::new(), 2).await;
     Drain::begin(&catalogs[1], "web", "q").await.unwrap().fail("why").await;
     catalogs[1].deregister("web").await.unwrap();
     until(|| catalogs[0].instances("web").len() == 1).await;
     assert_eq!(refusal(&catalogs[0]).await, Some(DrainRefusal::LastInstance));
+    nodes[1].leave().await.unwrap();
+    sleep(5 * SECOND).await;
+    assert_eq!(refusal(&catalogs[0]).await, None);
 }
 
 #[tokio::test(start_paused = true)]
