@@ -21,7 +21,7 @@ use tracing::{info, warn};
 const MARK_FILE: &str = "machine-id";
 /// The mark of a machine without an ID. Such a directory may be that of another host.
 const UNKNOWN: &[u8] = b"unknown\n";
-/// Longest wait for the search of a directory, and for its move.
+/// Longest wait for each of the test for a directory, its search and its move.
 const DISK_TIMEOUT: Duration = Duration::from_secs(30);
 const HANGS: &str = "the disk does not respond";
 
@@ -46,7 +46,8 @@ pub(super) async fn take_over(
     keyring: Option<PathBuf>,
 ) -> Result<(), String> {
     let (runtime, target) = (Handle::current(), own.to_owned());
-    let exists = timeout(DataDir::HANG, blocking::spawn(&runtime, move || target.exists())).await;
+    // A network disk is slowest at its first access.
+    let exists = timeout(DISK_TIMEOUT, blocking::spawn(&runtime, move || target.exists())).await;
     // The node reports a disk that hangs, and starts without it.
     let Ok(Ok(false)) = exists else { return Ok(()) };
     let target = own.to_owned();
