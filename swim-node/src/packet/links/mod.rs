@@ -1,8 +1,8 @@
 //! Links: streams that stay open, and carry the frames of extensions from one member to another.
 //!
 //! Each link has its own queue, so a slow or frozen member delays nobody else. The receiver
-//! acknowledges each packet. The sender so limits the bytes in flight, notices a link without
-//! progress, and sends frames again after a broken connection.
+//! acknowledges the packets, on a busy link several at once. The sender so limits the bytes in
+//! flight, notices a link without progress, and sends frames again after a broken connection.
 //! The acknowledgements of TCP would not do, because the kernel of a frozen host accepts megabytes.
 //!
 //! The end of a link is no evidence about its member. `node/links.rs` encodes, encrypts and checks

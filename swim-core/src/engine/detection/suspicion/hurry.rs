@@ -4,7 +4,8 @@
 //! zone is as late as the last suspicion that reaches a member.
 //!
 //! An overload or a bad network makes many suspects too, and more work would prolong an overload.
-//! Those suspects refute, and failed hosts do not. So a refutation or the throttle ends the hurry.
+//! Those suspects refute, and failed hosts do not. So their refutation ends the hurry, and so does
+//! the throttle.
 
 /// Number of suspects that show a mass failure.
 const MANY_SUSPECTS: usize = 4;
