@@ -37,7 +37,8 @@ const TEXT_LEN: usize = SECRET_LEN.div_ceil(3) * 4;
 pub struct Key {
     algorithm: Algorithm,
     id: KeyId,
-    secret: Zeroizing<[u8; SECRET_LEN]>,
+    /// In a box, because each move of a key would leave a copy that nothing overwrites.
+    secret: Box<Zeroizing<[u8; SECRET_LEN]>>,
 }
 
 impl Key {
@@ -65,7 +66,7 @@ impl Key {
         }
         let mut id = [0; 4];
         derive(&secret, &[b"swim seal 1 key id", &[algorithm.label()]], &mut id);
-        Ok(Self { algorithm, id: KeyId(id), secret })
+        Ok(Self { algorithm, id: KeyId(id), secret: Box::new(secret) })
     }
 
     /// Returns the ID.
@@ -81,7 +82,7 @@ impl Key {
     /// Returns the secret as `algorithm:base64`, the format of keyring files. Do not log it.
     pub fn to_text(&self) -> Zeroizing<String> {
         let (name, mut digits) = (self.algorithm.name(), Zeroizing::new([0; TEXT_LEN]));
-        let written = STANDARD.encode_slice(*self.secret, &mut *digits);
+        let written = STANDARD.encode_slice(self.secret.as_slice(), &mut *digits);
         debug_assert_eq!(written, Ok(TEXT_LEN));
         // Allocated with its final capacity, because a growing string leaves copies of the secret
         // in memory.
@@ -95,7 +96,7 @@ impl Key {
     /// Whether both keys have the same secret, and not only the same ID.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         // The caller has both keys, so the timing reveals nothing.
-        self.algorithm == other.algorithm && *self.secret == *other.secret
+        self.algorithm == other.algorithm && self.secret == other.secret
     }
 
     /// Derives the cipher of one session, with HKDF-Expand (RFC 5869). The key is uniformly random,
@@ -121,7 +122,7 @@ impl Key {
     pub(super) fn to_bytes(&self) -> Zeroizing<[u8; 1 + SECRET_LEN]> {
         let mut bytes = Zeroizing::new([0; 1 + SECRET_LEN]);
         bytes[0] = self.algorithm.label();
-        bytes[1..].copy_from_slice(&*self.secret);
+        bytes[1..].copy_from_slice(self.secret.as_slice());
         bytes
     }
 

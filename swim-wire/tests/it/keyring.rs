@@ -216,3 +216,8 @@ fn key_text_has_its_exact_capacity() {
         assert_eq!(text.capacity(), text.len());
     }
 }
+
+#[test]
+fn move_of_a_key_copies_no_secret() {
+    assert!(size_of::<Key>() < 32, "a key of {} bytes has room for its secret", size_of::<Key>());
+}
