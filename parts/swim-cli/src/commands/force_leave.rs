@@ -52,7 +52,10 @@ fn to_text(body: &ForceLeaveBody) -> String {
         _ => "",
     };
     let mut text = if old_state == "left" && !body.pruned {
-        format!("{name} has left already; --prune removes it from the member lists")
+        format!(
+            "{name} has left already, and now counts as gone for good; --prune removes it from the \
+             member lists"
+        )
     } else {
         format!("{result} {name}, which was {old_state}{hint}")
     };

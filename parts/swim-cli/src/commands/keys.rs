@@ -118,8 +118,9 @@ fn check_confirmed(body: &ChangeBody, result: &str) -> Result<(), Failure> {
 fn print_change(body: &ChangeBody, result: &str, format: Format) -> Result<(), Failure> {
     if !body.left.is_empty() {
         print_stderr(&format!(
-            "warning: these members left in the last hour and miss this change: {}; give each a \
-             new invitation (`swim invite`) before it returns",
+            "warning: these members left in the last hour and miss this change: {}; repeat \
+             `swim keys install` when they are back, or else give each a new invitation \
+             (`swim invite`)",
             output::names(&body.left)
         ));
     }
