@@ -7,9 +7,9 @@ import { SERVICES_URL } from './route.js';
 
 const firstNames = (names) => shortened(names.slice(0, 3)).join(', ') + (names.length > 3 ? ', …' : '');
 
-/** Names the services that are down, are degraded, or have a warning. */
-function serviceNotes(services) {
-  const lists = Object.entries(services?.troubledNames() ?? {});
+/** Names the services that are down, are degraded, have a warning, or have a failed deploy. */
+function serviceNotes(services, affected) {
+  const lists = Object.entries({ ...services?.troubledNames(), 'failed deploy': affected?.failed_deploys?.names ?? [] });
   return lists.filter(([, names]) => names.length > 0).map(([word, names]) => `${word}: ${firstNames(names)}`);
 }
 
@@ -24,7 +24,7 @@ function show(severity, parts, ...notes) {
 }
 
 /** Shows the state of the cluster. `services` is null if their data is old. */
-export function showHeadline({ problems, members: counts }, services) {
+export function showHeadline({ problems, members: counts, affected }, services) {
   const tally = Object.entries(counts).filter(([, count]) => count > 0)
     .map(([state, count]) => `${count.toLocaleString('en')} ${state}`).join(', ');
   if (problems.length === 0) {
@@ -40,7 +40,7 @@ export function showHeadline({ problems, members: counts }, services) {
     return el('span', { 'data-key': text.replace(/\d/g, '') }, content, index < problems.length - 1 ? ', ' : null);
   });
   const notes = problems.flatMap(({ note }) => (note ? span(`; ${note}`) : []));
-  const names = serviceNotes(services).map((note) => span(`; ${note}`, { class: 'service-names' }));
+  const names = serviceNotes(services, affected).map((note) => span(`; ${note}`, { class: 'service-names' }));
   show(problems[0].severity, parts, span(tally), ...names, ...notes);
 }
 

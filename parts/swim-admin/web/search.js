@@ -1,7 +1,7 @@
 // What a filter field finds. Case and accents do not matter.
 
 /** Letters whose usual plain spelling Unicode does not give. */
-const PLAIN_LETTERS = { æ: 'ae', đ: 'd', ı: 'i', ł: 'l', ø: 'o', œ: 'oe', ß: 'ss' };
+const PLAIN_LETTERS = { æ: 'ae', đ: 'd', ı: 'i', ł: 'l', ø: 'o', œ: 'oe', ß: 'ss', ς: 'σ' };
 const SPECIAL_LETTER = new RegExp(`[${Object.keys(PLAIN_LETTERS).join('')}]`, 'g');
 /** A shorter term is more likely a part of a name than the start of a status. */
 const MIN_STATUS_PREFIX = 3;

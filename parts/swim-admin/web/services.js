@@ -131,10 +131,10 @@ function assignRoles(instances) {
   const healthy = instances.filter(isHealthy);
   if (healthy.length === 0 || new Set(instances.map(priorityOf)).size === 1) return null;
   const best = Math.min(...new Set(healthy.map(priorityOf)));
-  for (const instance of healthy) {
-    if (priorityOf(instance) !== best) instance.role = 'idle backup';
-    else if (!instance.avoided) instance.role = 'gets clients';
-  }
+  const { chosen, idle = [] } = Object.groupBy(healthy, (it) => (priorityOf(it) === best ? 'chosen' : 'idle'));
+  for (const instance of idle) instance.role = 'idle backup';
+  // Among several, each agent also chooses by zone and by network.
+  if (chosen.length === 1) chosen[0].role = 'gets clients';
   return best;
 }
 

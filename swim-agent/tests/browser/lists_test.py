@@ -176,10 +176,10 @@ class Filters(ListTest):
             self.assertEqual("".join(self.members_with(status)), names, status)
 
     def test_accents_do_not_matter(self) -> None:
-        names = ["z\u00fcrich-1", "Sa\u0303o-Paulo", "\u0141\u00f3d\u017a", "malmo"]
+        names = ["z\u00fcrich-1", "Sa\u0303o-Paulo", "\u0141\u00f3d\u017a", "malmo", "ΟΔΟΣΑ"]
         instances = [instance(f"s{at}", at) | {"member": name} for at, name in enumerate(names)]
         self.with_instances(instances, named(*names))
-        for at, typed in enumerate(["zurich", "s\u00e3o", "lodz", "Malm\u00f6"]):
+        for at, typed in enumerate(["zurich", "s\u00e3o", "lodz", "Malm\u00f6", "ΟΔΟΣ"]):
             self.assertEqual(self.members_with(typed), [names[at]])
             self.assertEqual(self.services_with(typed), [f"s{at}"])
 

@@ -158,6 +158,7 @@ class Services(PageTest):
         why = "deploy failed: command ended with exit status: 1"
         held = f"maintenance b 127.0.0.1:80 {why}"
         self.until_lines("web 1 of 2 healthy", held, "passing a 127.0.0.1:80")
+        until("it is named", lambda: self.text("#headline-note") == "2 alive; failed deploy: web")
         self.picture("deploy")
         self.one("#service-filter").send_keys("deploy")
         self.until_lines("web 1 of 2 healthy", held)
