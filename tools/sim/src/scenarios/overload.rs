@@ -127,7 +127,7 @@ impl Overload {
             let before = world.processor_time();
             world.run_for(WINDOW);
             let load = (world.processor_time() - before).div_duration_f64(WINDOW);
-            let is_calm = load < idle_load.midpoint(capacity);
+            let is_calm = (load - idle_load).abs() < (load - capacity).abs();
             if is_calm && agree(&world, self.nodes as usize) {
                 let seconds = world.now().since(end_of_cause).as_secs_f64();
                 let false_deaths = world.observer.deaths.len() as u64;
