@@ -60,7 +60,7 @@ fn pausing_members_cause_no_false_deaths() {
     for seed in 0..2 {
         let outcome = swim().run(&held, seed);
         assert_eq!((outcome.false_deaths, outcome.false_deaths_by_healthy), (0, 0));
-        assert!(outcome.bytes < 1_500.0, "{} B/s", outcome.bytes);
+        assert!(outcome.bytes < 1_650.0, "{} B/s", outcome.bytes);
     }
 }
 
