@@ -1,6 +1,4 @@
-//! The command line of the program, and the commands that need the settings of an agent.
-//!
-//! The program is a module of the library, because a fuzzer cannot call a binary.
+//! The command line of the program, which passes each command to its crate.
 
 use std::env;
 use std::process::ExitCode;
@@ -8,13 +6,14 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use swim_cli::output::failure::{self, Failure};
 use swim_cli::{command_line, commands};
-
-use crate::early_signals::EarlySignals;
-use crate::settings::Flags;
-use crate::setup::{init, invitation, invite};
+use swim_config::check_config;
+use swim_config::settings::Flags;
+use swim_config::setup::{init, invitation, invite};
 #[cfg(feature = "quic")]
-use crate::tls_check;
-use crate::{agent, check_config};
+use swim_config::tls_check;
+
+use crate::agent;
+use crate::early_signals::EarlySignals;
 
 /// SWIM cluster membership: lists the members of a cluster and detects failures.
 #[derive(Parser)]

@@ -10,14 +10,14 @@ use swim_cli::output::failure::{self, Failure};
 use swim_cli::output::journal::Priority;
 use swim_cli::output::{self, printable};
 
-use crate::agent::default_directory;
+use crate::default_directory;
 use crate::settings::{self, Flags, Problem, Rejected, Scope, Severity};
 
 /// Check configuration files and list all errors with their lines.
 #[derive(Debug, clap::Args)]
 #[command(mut_args = hide_settings)]
 #[command(after_help = "The flags and variables of `swim agent` apply too, except SWIM_CONFIG.")]
-pub(crate) struct Args {
+pub struct Args {
     /// Configuration files of `swim agent`, or their directories.
     #[arg(value_name = "FILE.toml", value_hint = ValueHint::AnyPath)]
     #[arg(required_unless_present = "config")]
@@ -76,7 +76,7 @@ fn dns_warnings(settings: &settings::Settings) -> std::collections::BTreeSet<Str
 }
 
 /// Checks the files and prints their errors.
-pub(crate) fn run(Args { mut files, format, mut flags }: Args) -> Result<(), Failure> {
+pub fn run(Args { mut files, format, mut flags }: Args) -> Result<(), Failure> {
     files.extend(flags.get("config").cloned());
     flags.set_all("config", files);
     let file = Vec::from_iter(flags.get("config").map(|path| path.to_string_lossy())).join(", ");

@@ -8,11 +8,11 @@ use swim_cli::output::failure::Failure;
 use swim_cluster::internal::{check_path, host_name};
 use tracing::warn;
 
-use crate::agent::renamed_host;
+use crate::renamed_host;
 use crate::settings::Settings;
 
 /// The ways out if the default directory cannot be used.
-pub(super) const REMEDY: &str = "set another directory with data_dir, --data-dir; or store \
+pub const REMEDY: &str = "set another directory with data_dir, --data-dir; or store \
                                  nothing with ephemeral, --ephemeral";
 
 /// Longest name of a file in bytes, on the common file systems.
@@ -60,17 +60,17 @@ fn find(settings: &Settings) -> Result<Option<DefaultDirectory>, String> {
 }
 
 /// The directory that an agent uses.
-pub(super) struct Choice {
-    pub(super) path: Option<PathBuf>,
+pub struct Choice {
+    pub path: Option<PathBuf>,
     /// Whether the path depends on the host name.
-    pub(super) is_named_after_host: bool,
+    pub is_named_after_host: bool,
 }
 
 /// Chooses the agent's directory. If the host was renamed, the former data is moved there.
 ///
 /// # Errors
 /// The user has no folder for state, or the former data cannot be moved.
-pub(super) async fn choose(settings: &Settings) -> Result<Choice, Failure> {
+pub async fn choose(settings: &Settings) -> Result<Choice, Failure> {
     let found = find(settings).map_err(Failure::Usage)?;
     if let Some(DefaultDirectory::Named(path)) = &found
         && let Some(of_unit) = unit_directory()

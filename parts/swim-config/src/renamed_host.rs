@@ -40,7 +40,7 @@ fn own_mark() -> Vec<u8> {
 /// # Errors
 /// The search does not end, or the directory cannot be moved. A start without it would leave its
 /// data behind for good.
-pub(super) async fn take_over(
+pub(crate) async fn take_over(
     own: &Path,
     name: String,
     keyring: Option<PathBuf>,
@@ -104,7 +104,7 @@ fn is_within(file: &Path, directory: &Path) -> bool {
 
 /// Keeps the directory marked if its path depends on the host name. Otherwise it clears the mark,
 /// so that no other agent takes the directory.
-pub(super) async fn keep_mark(node: Node, directory: PathBuf, is_named_after_host: bool) {
+pub async fn keep_mark(node: Node, directory: PathBuf, is_named_after_host: bool) {
     let file = BackgroundFile::new(DataDir::of(&node), directory.join(MARK_FILE), Readers::Owner);
     let stored = file.clone().read(1, <[u8]>::to_vec, |_, _| {}).await;
     if stored.is_empty() && !is_named_after_host {

@@ -9,7 +9,7 @@ use crate::settings::{self, Flags, Loaded, Scope, Severity};
 
 #[derive(clap::Args)]
 #[command(mut_args = hide_irrelevant)]
-pub(crate) struct Args {
+pub struct Args {
     #[command(flatten)]
     flags: Flags,
 }
@@ -25,7 +25,7 @@ fn hide_irrelevant(flag: clap::Arg) -> clap::Arg {
     flag.hide(is_hidden).help_heading(None)
 }
 
-pub(crate) fn run(Args { mut flags }: Args) -> Result<(), Failure> {
+pub fn run(Args { mut flags }: Args) -> Result<(), Failure> {
     flags.set("transport", "quic");
     let loaded = settings::load(&flags, Scope::Only(is_relevant)).map_err(|rejected| {
         let errors = rejected.report.errors();

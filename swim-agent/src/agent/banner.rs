@@ -9,9 +9,8 @@ use swim_admin::address::HttpAddr;
 use swim_cli::output::printable;
 use swim_cluster::Node;
 use swim_cluster::swim_transport::internal::blocking;
+use swim_config::settings::{Settings, Transport};
 use tokio::runtime::Handle;
-
-use crate::settings::{Settings, Transport};
 
 /// Time between two checks whether other seeds are still silent.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

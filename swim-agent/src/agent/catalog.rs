@@ -17,6 +17,7 @@ use swim_catalog::{Catalog, CatalogError, Policy};
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cluster::Node;
 use swim_cluster::swim_transport::internal::boxed;
+use swim_config::settings::Settings;
 use swim_handlers::Subscription;
 use tokio::runtime::{self, Handle};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -26,7 +27,6 @@ use tracing::{error, warn};
 use crate::agent::addresses;
 use crate::agent::shares::{CATALOG_DISK_THREADS, Listeners, Shares};
 use crate::agent::start::FEWER_KEYS;
-use crate::settings::Settings;
 
 /// Time limit for the last write.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(1);

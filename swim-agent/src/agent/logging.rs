@@ -19,6 +19,7 @@ use swim_cli::output::log_line::LogLine;
 use swim_cli::output::printable;
 use swim_cluster::diagnostics::Shortage;
 use swim_cluster::internal::ShortageLog;
+use swim_config::settings::{LogFormat, LogLevel};
 use swim_handlers::stderr::TARGET as HANDLER_OUTPUT;
 use tracing::field::Field;
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -29,8 +30,6 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFi
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Registry, reload};
-
-use crate::settings::{LogFormat, LogLevel};
 
 /// The field in which an event of the libraries names a setting. The log shows its flag instead.
 const SETTING: &str = "setting";
@@ -82,7 +81,7 @@ pub(crate) fn start(level: LogLevel, format: LogFormat) -> io::Result<Log> {
     journal::is_connected();
     let (lines, queue) = channel();
     let counts = Arc::new(LineCounts::default());
-    let (filter, level) = reload::Layer::new(Targets::from(level));
+    let (filter, level) = reload::Layer::new(targets(level));
     let log = Log { lines, counts: Arc::clone(&counts), level };
     thread::Builder::new().name("log".to_owned()).spawn(move || write_lines(queue, &counts))?;
     let layer = tracing_subscriber::fmt::layer()
@@ -180,7 +179,7 @@ impl Log {
     /// Changes the level while the agent runs.
     pub(crate) fn set_level(&self, level: LogLevel) {
         // This fails only when logging has ended.
-        let _ = self.level.modify(|filter| *filter = Targets::from(level));
+        let _ = self.level.modify(|filter| *filter = targets(level));
     }
 
     /// Waits for the last lines, with a time limit.
@@ -234,28 +233,13 @@ impl Write for LineWriter<'_> {
     }
 }
 
-impl From<LogLevel> for Targets {
-    /// The DNS resolver describes each packet in many lines, which only `trace` shows. The output
-    /// of handlers has no known severity, so each level but `off` shows it.
-    fn from(level: LogLevel) -> Self {
-        let resolver = if level == LogLevel::Debug { LogLevel::Info } else { level };
-        let all = Self::new().with_default(LevelFilter::from(level));
-        let output = if level == LogLevel::Off { level } else { LogLevel::Info };
-        all.with_target("hickory", resolver).with_target(HANDLER_OUTPUT, output)
-    }
-}
-
-impl From<LogLevel> for LevelFilter {
-    fn from(level: LogLevel) -> Self {
-        match level {
-            LogLevel::Off => Self::OFF,
-            LogLevel::Error => Self::ERROR,
-            LogLevel::Warn => Self::WARN,
-            LogLevel::Info => Self::INFO,
-            LogLevel::Debug => Self::DEBUG,
-            LogLevel::Trace => Self::TRACE,
-        }
-    }
+/// The DNS resolver describes each packet in many lines, which only `trace` shows. The output of
+/// handlers has no known severity, so each level but `off` shows it.
+fn targets(level: LogLevel) -> Targets {
+    let resolver = if level == LogLevel::Debug { LogLevel::Info } else { level };
+    let all = Targets::new().with_default(LevelFilter::from(level));
+    let output = if level == LogLevel::Off { level } else { LogLevel::Info };
+    all.with_target("hickory", resolver).with_target(HANDLER_OUTPUT, output)
 }
 
 /// Logs Tokio's panic about a thread that it cannot start as the shortage that it is. The callers

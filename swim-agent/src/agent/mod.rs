@@ -4,12 +4,10 @@ mod addresses;
 mod banner;
 #[cfg(feature = "catalog")]
 mod catalog;
-pub(crate) mod default_directory;
 mod key_history;
 pub(crate) mod logging;
 mod orphans;
 mod reload;
-mod renamed_host;
 mod running;
 mod shares;
 mod start;
@@ -20,11 +18,11 @@ use swim_cli::output::failure::{Failure, cannot};
 use swim_cli::output::{log_line, printable};
 use swim_cli::signals::{Hangups, Signals};
 use swim_cluster::swim_transport::internal::boxed;
+use swim_config::settings::{self, Flags, Loaded, LogFormat, Scope, Settings};
 use tokio::runtime;
 use tracing::warn;
 
 use crate::early_signals::EarlySignals;
-use crate::settings::{self, Flags, Loaded, LogFormat, Scope, Settings};
 use running::{Process, RunningAgent};
 use shares::BLOCKING_THREADS;
 

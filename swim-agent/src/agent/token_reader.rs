@@ -8,13 +8,12 @@ use std::time::Duration;
 use swim_admin::{Access, Rereading};
 use swim_cli::output::printable;
 use swim_cluster::swim_transport::internal::blocking;
+use swim_config::settings::Settings;
+use swim_config::settings::tokens::{PendingChanges, Reading, TokenFiles};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tracing::warn;
-
-use crate::settings::Settings;
-use crate::settings::tokens::{PendingChanges, Reading, TokenFiles};
 
 /// Longest pause between two readings. An open stream sends no request, and a thief may wait until
 /// the agent is idle. With the grace of a changed file, a removed token ends within 18 s.

@@ -194,7 +194,7 @@ fn monitor_shows_changes_with_accuser_and_reason() {
 #[test]
 fn flags_override_the_configuration_file() {
     // These keys name files and an interface that a machine may not have, or not let a test use.
-    let mut all = include_str!("data/all-keys.toml").to_owned();
+    let mut all = swim_config::settings::ALL_KEYS.to_owned();
     for key in ["http_token_file", "keyring_file", "sealing", "data_dir", "discover"] {
         all = all.replace(key, &format!("# {key}"));
     }

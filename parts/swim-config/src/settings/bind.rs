@@ -12,7 +12,7 @@ use crate::settings::values::listen_address;
 const MAX_INTERFACE_LEN: usize = 15;
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Bind {
+pub enum Bind {
     Address(SocketAddr),
     Interface(String, u16),
     Network(Subnet, u16),

@@ -4,10 +4,11 @@ use clap::ValueEnum;
 use swim_admin::address;
 use swim_cluster::Options;
 use swim_cluster::keys::Mode;
+use tracing::level_filters::LevelFilter;
 
 /// Log levels. Each includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum LogLevel {
+pub enum LogLevel {
     /// No logs.
     Off,
     /// Errors that stop the agent.
@@ -22,9 +23,22 @@ pub(crate) enum LogLevel {
     Trace,
 }
 
+impl From<LogLevel> for LevelFilter {
+    fn from(level: LogLevel) -> Self {
+        match level {
+            LogLevel::Off => Self::OFF,
+            LogLevel::Error => Self::ERROR,
+            LogLevel::Warn => Self::WARN,
+            LogLevel::Info => Self::INFO,
+            LogLevel::Debug => Self::DEBUG,
+            LogLevel::Trace => Self::TRACE,
+        }
+    }
+}
+
 /// Formats of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum LogFormat {
+pub enum LogFormat {
     /// Plain text.
     Text,
     /// One JSON object per line.
@@ -33,7 +47,7 @@ pub(crate) enum LogFormat {
 
 /// Timing presets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Profile {
+pub enum Profile {
     /// Members on one machine.
     Local,
     /// Round trips of up to 400 ms, in one data centre or in several.
@@ -44,7 +58,7 @@ pub(crate) enum Profile {
 
 impl Profile {
     /// Returns the name that flags and files use.
-    pub(crate) fn as_str(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Local => "local",
             Self::Lan => "lan",
@@ -63,7 +77,7 @@ impl Profile {
 
 /// Permissions of a Unix socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum SocketMode {
+pub enum SocketMode {
     /// The agent's user.
     #[value(name = "600", alias = "0600")]
     Owner,
@@ -83,7 +97,7 @@ impl From<SocketMode> for address::SocketMode {
 
 /// Encryption modes: the steps from plaintext to encrypted traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Sealing {
+pub enum Sealing {
     /// Send plaintext, accept plaintext and encrypted packets.
     Accept,
     /// Send encrypted packets, accept plaintext and encrypted packets.
@@ -104,7 +118,7 @@ impl From<Sealing> for Mode {
 
 /// How members communicate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Transport {
+pub enum Transport {
     /// UDP and TCP, plain or encrypted with a shared key.
     Udp,
     /// QUIC: each member proves its name with a certificate.
@@ -113,7 +127,7 @@ pub(crate) enum Transport {
 
 /// TLS modes: the steps from UDP and TCP to QUIC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum TlsMode {
+pub enum TlsMode {
     /// Send over UDP and TCP, accept both and QUIC.
     Accept,
     /// Send over QUIC, accept UDP, TCP and QUIC.
@@ -124,7 +138,7 @@ pub(crate) enum TlsMode {
 
 /// The names in a certificate that are names of members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum TlsNames {
+pub enum TlsNames {
     /// Whole DNS names and URIs, such as web-1.example.com.
     Full,
     /// The first part of DNS names and the last part of URIs, such as web-1.

@@ -13,11 +13,11 @@ use crate::settings::table::TABLE;
 
 /// The settings of a command line.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Flags(pub(super) Overrides);
+pub struct Flags(pub(super) Overrides);
 
 impl Flags {
     /// Adds the variables of the settings that have no flag. An empty variable counts as not set.
-    pub(crate) fn with_environment(mut self) -> Self {
+    pub fn with_environment(mut self) -> Self {
         for about in TABLE.all() {
             let Some(name) = &about.variable else { continue };
             let Some(text) = env::var_os(name) else { continue };
@@ -49,7 +49,7 @@ impl Flags {
     }
 
     /// Returns the flags that decide the format of the log, from a line that clap has rejected.
-    pub(crate) fn for_log_format(line: &[OsString]) -> Self {
+    pub fn for_log_format(line: &[OsString]) -> Self {
         let mut flags = Self::default();
         for (key, flag) in [("config", "--config"), ("log_format", "--log-format")] {
             if let Some(value) = swim_cli::command_line::flag_value(line, flag) {

@@ -15,7 +15,7 @@ const DEFAULT_DRAIN_WAIT: Duration = Duration::from_secs(5);
 
 /// A handler, and its timeout if it has its own.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Configured {
+pub struct Configured {
     handler: Handler,
     timeout: Option<Duration>,
 }

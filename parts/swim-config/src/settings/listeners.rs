@@ -17,7 +17,7 @@ use crate::settings::variables::is_placeholder;
 const MAX_ADDRESSES: usize = 8;
 
 impl Settings {
-    pub(crate) fn access(&self) -> Access {
+    pub fn access(&self) -> Access {
         let files = self.token_files();
         let tokens = files
             .iter()

@@ -14,7 +14,7 @@ mod document;
 mod files;
 mod flags;
 #[cfg(feature = "fuzz")]
-pub(crate) mod fuzz;
+pub mod fuzz;
 mod handlers;
 mod hints;
 mod kind;
@@ -31,51 +31,54 @@ mod serf;
 #[cfg(feature = "catalog")]
 mod services;
 mod setting;
-pub(crate) mod shown;
+pub mod shown;
 mod table;
 #[cfg(test)]
 mod tests;
 mod tls;
-pub(crate) mod tokens;
+pub mod tokens;
 pub(crate) mod values;
 mod variables;
 
 use swim_cli::output::failure::Failure;
 
 pub(crate) use bind::Bind;
-pub(crate) use choices::{LogFormat, LogLevel, Sealing, Transport};
+pub use choices::{LogFormat, LogLevel, Sealing, Transport};
 pub(crate) use declared::Declared;
 use document::Document;
 use files::ConfigFile;
-pub(crate) use flags::Flags;
-pub(crate) use plaintext::needs_key;
+pub use flags::Flags;
+pub use plaintext::needs_key;
 pub(crate) use report::{Problem, Report, Severity};
 use setting::{Reload, Sources};
-pub(crate) use table::Settings;
+pub use table::Settings;
 use table::{TABLE, TUNABLES};
-pub(crate) use tls::{Certificates, Tls};
+pub use tls::{Certificates, Tls};
+
+/// A file with every key, for the tests of this crate and of the program.
+pub const ALL_KEYS: &str = include_str!("all-keys.toml");
 
 /// Settings with which an agent can start.
 #[derive(Debug)]
-pub(crate) struct Loaded {
-    pub(crate) settings: Settings,
+pub struct Loaded {
+    pub settings: Settings,
     /// The certificates for QUIC; `None` with UDP and TCP.
-    pub(crate) tls: Option<Tls>,
-    pub(crate) shown: shown::Shown,
-    pub(crate) warnings: Vec<String>,
+    pub tls: Option<Tls>,
+    pub shown: shown::Shown,
+    pub warnings: Vec<String>,
 }
 
 /// All reasons for which an agent cannot start.
 #[derive(Debug)]
-pub(crate) struct Rejected {
-    pub(crate) report: Box<Report>,
+pub struct Rejected {
+    pub report: Box<Report>,
     /// The errors of a start are already part of its log.
-    pub(crate) log_format: LogFormat,
+    pub log_format: LogFormat,
 }
 
 /// The settings to read.
 #[derive(Clone, Copy)]
-pub(crate) enum Scope<'a> {
+pub enum Scope<'a> {
     Start,
     /// All, for an agent that runs with these settings.
     Reload(&'a Settings),
@@ -84,7 +87,7 @@ pub(crate) enum Scope<'a> {
 }
 
 /// Reads the flags with their variables, the configuration files, and the files that they name.
-pub(crate) fn load(flags: &Flags, scope: Scope<'_>) -> Result<Loaded, Rejected> {
+pub fn load(flags: &Flags, scope: Scope<'_>) -> Result<Loaded, Rejected> {
     let mut report = Report::default();
     let only_flags = Sources { overrides: &flags.0, entries: Vec::new(), table: &[] };
     // An error of this flag is reported with all others.
@@ -169,13 +172,13 @@ impl From<Rejected> for Failure {
 
 impl Settings {
     /// Returns the keys that a reload applies, and whose values differ from the `former` ones.
-    pub(crate) fn changes_to_apply(&self, former: &Self) -> Vec<String> {
+    pub fn changes_to_apply(&self, former: &Self) -> Vec<String> {
         let changed = TABLE.differences(self, former).into_iter();
         changed.filter(|it| it.reload == Reload::Applies).map(|it| it.key.to_owned()).collect()
     }
 
     /// Returns the keys that need a restart, and whose values differ from those at the `start`.
-    pub(crate) fn changes_for_restart(&self, start: &Self) -> Vec<String> {
+    pub fn changes_for_restart(&self, start: &Self) -> Vec<String> {
         let changed = TABLE.differences(self, start).into_iter();
         let changed = changed.filter(|it| it.reload != Reload::Applies && it.key != "protocol");
         // Both use the same profile, or a new profile would list all of its options.

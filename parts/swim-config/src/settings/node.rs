@@ -12,7 +12,7 @@ use crate::settings::values::literal_ip;
 
 impl Settings {
     /// Returns the builder of the node, without its transport.
-    pub(crate) fn node(&self) -> NodeBuilder {
+    pub fn node(&self) -> NodeBuilder {
         let mut builder = Node::builder()
             .join(&self.join)
             .metadata(&self.metadata)
@@ -62,7 +62,7 @@ impl Settings {
     }
 
     /// Returns whether the node stays on loopback by default, as far as that is known without DNS.
-    pub(crate) fn starts_on_loopback(&self) -> bool {
+    pub fn starts_on_loopback(&self) -> bool {
         let is_local = |seed: &String| {
             let is_loopback = literal_ip(seed).is_some_and(|ip| ip.is_loopback());
             is_loopback || seed.starts_with("localhost:") || seed.starts_with("mdns:")
@@ -70,7 +70,7 @@ impl Settings {
         self.bind.is_none() && self.join.iter().all(is_local)
     }
 
-    pub(crate) fn options(&self) -> &Options {
+    pub fn options(&self) -> &Options {
         self.protocol.options(self.profile)
     }
 
@@ -87,11 +87,11 @@ impl Settings {
     }
 
     /// Returns the value of `SWIM_TOKEN_FILE` for the commands of handlers.
-    pub(crate) fn token_path(&self) -> std::ffi::OsString {
+    pub fn token_path(&self) -> std::ffi::OsString {
         self.http_token_file.as_ref().map(|file| file.path.clone().into()).unwrap_or_default()
     }
 
-    pub(crate) fn handlers(&self) -> Vec<Handler> {
+    pub fn handlers(&self) -> Vec<Handler> {
         self.event_handlers.iter().map(|it| it.handler(self.event_handler_timeout)).collect()
     }
 }

@@ -15,7 +15,7 @@ use crate::settings::table::Settings;
 use crate::settings::values::literal_ip;
 
 /// Says why the agent cannot use `what`, with the remedies. It serves the node's own refusal too.
-pub(crate) fn needs_key(what: &str) -> String {
+pub fn needs_key(what: &str) -> String {
     format!(
         "the agent cannot use {what} without a key, because any host could join: run `swim init \
          --cluster NAME` on the first host and `swim invite` for the others, or give all agents \
@@ -26,12 +26,12 @@ pub(crate) fn needs_key(what: &str) -> String {
 
 impl Settings {
     /// Returns whether the agent has no key, no certificates and no `allow_plaintext`.
-    pub(crate) fn is_loopback_only(&self) -> bool {
+    pub fn is_loopback_only(&self) -> bool {
         self.keyring_file.is_none() && self.transport != Transport::Quic && !self.allow_plaintext
     }
 
     /// Returns whether a seed may be on another host.
-    pub(crate) fn may_join_network(&self) -> bool {
+    pub fn may_join_network(&self) -> bool {
         self.join.iter().any(|seed| match seed.parse() {
             Ok(Seed::Address(address)) => !is_loopback(address.ip()),
             Ok(Seed::Host(name, _)) => {

@@ -47,7 +47,7 @@ pub(crate) struct Tunable {
 
 /// The options of each profile, with the changes of the table.
 #[derive(Debug, Clone)]
-pub(crate) struct ByProfile(Vec<Options>);
+pub struct ByProfile(Vec<Options>);
 
 /// `Options` has no equality of its own.
 impl PartialEq for ByProfile {

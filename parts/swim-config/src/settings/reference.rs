@@ -61,11 +61,12 @@ fn manual_has_the_reference_of_the_table() {
         let line = "SKIPPED: manual_has_the_reference_of_the_table: a package has no manual\n";
         return std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
     }
-    let path = package.join("../docs/reference/configuration.md");
+    let path = package.join("../../docs/reference/configuration.md");
     let page = fs::read_to_string(&path).unwrap().replace("\r\n", "\n");
     let mut expected = page.clone();
     for (name, part) in [("settings", settings()), ("protocol", protocol())] {
-        let marker = format!("<!-- generated from swim-agent/src/settings/table.rs: {name} -->\n");
+        let marker =
+            format!("<!-- generated from parts/swim-config/src/settings/table.rs: {name} -->\n");
         let start = expected.find(&marker).expect("the start of a generated part") + marker.len();
         let end = start + expected[start..].find(END).expect("its end");
         expected.replace_range(start..end, &part);

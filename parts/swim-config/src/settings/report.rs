@@ -71,7 +71,7 @@ pub(crate) enum Severity {
 
 /// An error or a warning.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Problem {
+pub struct Problem {
     #[serde(flatten)]
     pub(crate) place: Place,
     pub(crate) error: String,
@@ -81,7 +81,7 @@ pub(crate) struct Problem {
 
 /// The problems that were found, and where each setting was given.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Report {
+pub struct Report {
     /// The places of values that look like variables.
     variables: Vec<Place>,
     errors: Vec<Problem>,
@@ -126,7 +126,7 @@ impl Report {
     }
 
     /// Returns the number of errors so far.
-    pub(crate) fn error_count(&self) -> usize {
+    pub fn error_count(&self) -> usize {
         self.errors.len()
     }
 
@@ -186,7 +186,7 @@ impl Report {
     }
 
     /// Returns the problems that prevent a start.
-    pub(crate) fn errors(&self) -> &[Problem] {
+    pub fn errors(&self) -> &[Problem] {
         &self.errors
     }
 
@@ -195,7 +195,7 @@ impl Report {
     }
 
     /// Describes each problem in one line.
-    pub(crate) fn lines<'a>(&self, problems: impl IntoIterator<Item = &'a Problem>) -> Vec<String> {
+    pub fn lines<'a>(&self, problems: impl IntoIterator<Item = &'a Problem>) -> Vec<String> {
         let describe = |Problem { place, error, .. }: &Problem| {
             let Place { file, line, key, value } = place;
             let setting = match (key, value) {

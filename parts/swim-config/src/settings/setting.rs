@@ -19,9 +19,9 @@ macro_rules! settings {
     )*})*) => {
         /// The settings of an agent.
         #[derive(Debug, Clone)]
-        pub(crate) struct Settings {$($(
+        pub struct Settings {$($(
             $(#[cfg($cfg)])?
-            pub(crate) $key: $type,
+            pub $key: $type,
         )*)*}
 
         /// The definitions of all settings.

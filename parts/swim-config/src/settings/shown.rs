@@ -19,7 +19,7 @@ const SHOWN: &str = "config name cluster bind advertise join dns_server discover
     unknown_peer_streams member_datagrams ephemeral trust_local_users allow_plaintext";
 
 /// The text of each given setting, by its key.
-pub(crate) type Shown = BTreeMap<String, String>;
+pub type Shown = BTreeMap<String, String>;
 
 fn is_shown(key: &str) -> bool {
     SHOWN.split_whitespace().any(|listed| listed == key)
@@ -60,7 +60,7 @@ fn text(value: &DeValue<'_>) -> String {
 }
 
 /// Takes over the settings that a reload applies.
-pub(crate) fn apply_reload(shown: &mut Shown, mut reloaded: Shown, needs_restart: &[String]) {
+pub fn apply_reload(shown: &mut Shown, mut reloaded: Shown, needs_restart: &[String]) {
     let applies = |about: &&About| {
         about.reload == Reload::Applies && !needs_restart.iter().any(|key| key == about.key)
     };

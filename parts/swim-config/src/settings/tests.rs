@@ -62,7 +62,7 @@ fn ipv6_wildcard_covers_ipv4_of_its_port() {
 
 #[test]
 fn all_keys_are_parsed() {
-    let text = include_str!("../../tests/it/data/all-keys.toml");
+    let text = ALL_KEYS;
     let is_local = |line: &&str| !line.contains("_file") && !line.starts_with("sealing");
     let lines: Vec<_> = text.lines().filter(is_local).collect();
     let all = settings(&lines.join("\n"));

@@ -2,7 +2,7 @@
 //!
 //! **A token is valid only while its file contains it.** But nobody has asked for this reading, and
 //! a file may be half written. So a file that is missing, empty or invalid revokes tokens only
-//! after [`GRACE`]. A refused file adds no token, and one that cannot be read changes nothing.
+//! after `GRACE`. A refused file adds no token, and one that cannot be read changes nothing.
 //!
 //! A partial line looks like a token, and counts as one until the next reading.
 
@@ -31,19 +31,19 @@ const MAX_SEARCHED: u64 = 1 << 20;
 
 const KEEPS_CONTAINED: &str = "only the former tokens that it still contains stay valid";
 
-/// The token files, in the order of [`RIGHTS`].
+/// The token files, in the order of `RIGHTS`.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct TokenFiles([Option<TokenFile>; 3]);
+pub struct TokenFiles([Option<TokenFile>; 3]);
 
 impl Settings {
-    pub(crate) fn token_files(&self) -> TokenFiles {
+    pub fn token_files(&self) -> TokenFiles {
         let all =
             [&self.http_token_file, &self.http_service_token_file, &self.http_read_token_file];
         TokenFiles(all.map(Clone::clone))
     }
 
     /// Returns these settings with other tokens.
-    pub(crate) fn with_tokens(&self, TokenFiles(files): TokenFiles) -> Self {
+    pub fn with_tokens(&self, TokenFiles(files): TokenFiles) -> Self {
         let [http_token_file, http_service_token_file, http_read_token_file] = files;
         Self { http_token_file, http_service_token_file, http_read_token_file, ..self.clone() }
     }
@@ -51,13 +51,13 @@ impl Settings {
 
 impl TokenFiles {
     /// Returns the files that are set, each with the key of its setting.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&'static str, &TokenFile, Right)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&'static str, &TokenFile, Right)> {
         let all = RIGHTS.into_iter().zip(&self.0);
         all.filter_map(|((key, right), file)| Some((key, file.as_ref()?, right)))
     }
 
     /// Reads all files. Blocks.
-    pub(crate) fn read_again(&self) -> Reading {
+    pub fn read_again(&self) -> Reading {
         let (mut valid, mut contained, mut problems) = (self.clone(), self.clone(), Vec::new());
         for (at, (key, right)) in RIGHTS.into_iter().enumerate() {
             let Some(known) = &self.0[at] else { continue };
@@ -109,31 +109,26 @@ impl TokenFiles {
 
 /// The result of reading all token files.
 #[derive(Debug)]
-pub(crate) struct Reading {
+pub struct Reading {
     /// The tokens from before the reading.
-    pub(crate) known: TokenFiles,
+    pub known: TokenFiles,
     /// The tokens of each valid file. The other files have all their former tokens.
     valid: TokenFiles,
     /// The same, but the other files have only those former tokens that they still contain.
     contained: TokenFiles,
     /// Each file that cannot be used, with the reason and the effect.
-    pub(crate) problems: Vec<String>,
+    pub problems: Vec<String>,
 }
 
 /// Since when each file differs from the tokens in use.
 #[derive(Debug, Default)]
-pub(crate) struct PendingChanges([Option<Instant>; 3]);
+pub struct PendingChanges([Option<Instant>; 3]);
 
 impl PendingChanges {
     /// Returns the tokens that apply after a reading. A valid file applies at once if the reading
     /// `is_requested` by a client. Otherwise it waits too, because scripts replace a file and then
     /// reload with the old token.
-    pub(crate) fn settle(
-        &mut self,
-        read: &Reading,
-        is_requested: bool,
-        now: Instant,
-    ) -> TokenFiles {
+    pub fn settle(&mut self, read: &Reading, is_requested: bool, now: Instant) -> TokenFiles {
         let mut files = if is_requested { read.valid.clone() } else { read.known.clone() };
         for ((file, due), since) in files.0.iter_mut().zip(&read.contained.0).zip(&mut self.0) {
             if file == due || now - *since.get_or_insert(now) >= GRACE {

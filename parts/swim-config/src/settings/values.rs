@@ -111,9 +111,9 @@ pub(crate) fn path(path: &Path) -> Result<PathBuf, String> {
 
 /// The tokens of one right, and their file for the commands of event handlers.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct TokenFile {
+pub struct TokenFile {
     pub(crate) tokens: Vec<Token>,
-    pub(crate) path: PathBuf,
+    pub path: PathBuf,
     /// False for a pipe, which is read only once.
     pub(crate) is_regular: bool,
 }
@@ -143,7 +143,7 @@ impl TokenFile {
 
 /// The keys of a keyring file. Two are equal if they have the same path.
 #[derive(Debug, Clone)]
-pub(crate) struct Keyring(pub(crate) Keys);
+pub struct Keyring(pub Keys);
 
 impl Keyring {
     pub(crate) fn read(path: &Path) -> Result<Self, String> {

@@ -29,7 +29,7 @@ const FILES: &str = "For root with the systemd unit, the files are /etc/swim/swi
 #[derive(clap::Args)]
 #[command(after_help = FILES)]
 #[command(group = ArgGroup::new("source").args(["cluster", "invitation"]).required(true))]
-pub(crate) struct Args {
+pub struct Args {
     /// Start a cluster with this name and a new key.
     #[arg(long, value_name = "NAME", value_parser = |text: &str| values::cluster(text.trim()))]
     cluster: Option<String>,
@@ -57,7 +57,7 @@ pub(crate) struct Args {
     replace: bool,
 }
 
-pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+pub fn run(args: &Args) -> Result<(), Failure> {
     let invitation = args.invitation.as_deref().map(read_invitation).transpose()?;
     let folders = match &args.dir {
         Some(dir) => Folders::User(absolute(dir)?),

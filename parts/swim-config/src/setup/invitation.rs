@@ -41,7 +41,7 @@ struct Data<'a> {
 const FIRST_DIGITS: &str = "eyJjbHVzdGVyIjoi";
 
 /// Returns whether an argument has an invitation, and not only the word.
-pub(crate) fn is_in(argument: &OsStr) -> bool {
+pub fn is_in(argument: &OsStr) -> bool {
     let text = argument.to_string_lossy();
     text.split_once(MARKER).is_some_and(|(_, rest)| rest.starts_with(VERSION))
         || text.contains(FIRST_DIGITS)

@@ -29,7 +29,7 @@ const MAX_PASSED_ON: usize = 8;
 /// Print a secret line with which `swim init` lets another host join this cluster.
 #[derive(clap::Args)]
 #[command(mut_args = hide_irrelevant, after_help = NOTES)]
-pub(crate) struct Args {
+pub struct Args {
     #[command(flatten)]
     flags: Flags,
 }
@@ -50,7 +50,7 @@ fn hide_irrelevant(flag: clap::Arg) -> clap::Arg {
     }
 }
 
-pub(crate) fn run(Args { flags }: Args) -> Result<(), Failure> {
+pub fn run(Args { flags }: Args) -> Result<(), Failure> {
     let has_given_seeds = flags.get("join").next().is_some();
     let flags = with_usual_config(flags.with_environment())?;
     let Loaded { settings, tls, .. } =

@@ -2,9 +2,9 @@
 
 mod config_file;
 mod folders;
-pub(crate) mod init;
-pub(crate) mod invitation;
-pub(crate) mod invite;
+pub mod init;
+pub mod invitation;
+pub mod invite;
 mod keyring;
 mod own_seed;
 mod paste;

@@ -7,7 +7,7 @@ use crate::settings::table::Settings;
 
 /// Settings for QUIC, which cannot exist.
 #[derive(Debug, Clone)]
-pub(crate) enum Tls {}
+pub enum Tls {}
 
 impl Tls {
     pub(super) fn read(_: &Settings, report: &mut Report) -> Option<Self> {
@@ -16,31 +16,31 @@ impl Tls {
         None
     }
 
-    pub(crate) async fn spawn(&self, _: NodeBuilder, _: Certificates) -> Result<Node, SpawnError> {
+    pub async fn spawn(&self, _: NodeBuilder, _: Certificates) -> Result<Node, SpawnError> {
         match *self {}
     }
 
-    pub(crate) fn name_error(&self, _: &str) -> String {
+    pub fn name_error(&self, _: &str) -> String {
         match *self {}
     }
 
-    pub(crate) fn changed_files(&self, _: &Self) -> Vec<String> {
+    pub fn changed_files(&self, _: &Self) -> Vec<String> {
         match *self {}
     }
 
-    pub(crate) fn check_name(&self, _: &str) -> Result<(), String> {
+    pub fn check_name(&self, _: &str) -> Result<(), String> {
         match *self {}
     }
 }
 
 /// Without certificates, there are none to renew.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Certificates(());
+pub struct Certificates(());
 
 impl Certificates {
-    pub(crate) fn apply(&self, tls: Tls) -> (bool, Result<(), String>) {
+    pub fn apply(&self, tls: Tls) -> (bool, Result<(), String>) {
         match tls {}
     }
 
-    pub(crate) async fn renew(self, _: String, _: Option<Tls>) {}
+    pub async fn renew(self, _: String, _: Option<Tls>) {}
 }

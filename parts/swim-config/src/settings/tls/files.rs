@@ -21,7 +21,7 @@ const MAX_MEBIBYTES: u64 = 16;
 
 /// The complete settings for QUIC.
 #[derive(Debug, Clone)]
-pub(crate) struct Tls {
+pub struct Tls {
     sources: Sources,
     mode: Mode,
     has_watch_port: bool,
@@ -148,7 +148,7 @@ impl Tls {
     }
 
     /// Starts a node over QUIC.
-    pub(crate) async fn spawn(
+    pub async fn spawn(
         &self,
         builder: NodeBuilder,
         certificates: Certificates<Self>,
@@ -162,18 +162,18 @@ impl Tls {
     }
 
     /// Returns the error for a member whose name the certificate does not prove.
-    pub(crate) fn name_error(&self, name: &str) -> String {
+    pub fn name_error(&self, name: &str) -> String {
         format!("tls_cert: {}", self.sources.other_name(name, &self.identity))
     }
 
     /// Returns the keys of the settings whose files have other contents than in `former`.
-    pub(crate) fn changed_files(&self, former: &Self) -> Vec<String> {
+    pub fn changed_files(&self, former: &Self) -> Vec<String> {
         let both = self.contents.by_key().into_iter().zip(former.contents.by_key());
         both.filter(|(new, old)| new != old).map(|((key, _), _)| key.to_owned()).collect()
     }
 
     /// Checks that the files are valid for the running member with this name.
-    pub(crate) fn check_name(&self, name: &str) -> Result<(), String> {
+    pub fn check_name(&self, name: &str) -> Result<(), String> {
         if self.identity.is_for(name) { Ok(()) } else { Err(self.name_error(name)) }
     }
 }

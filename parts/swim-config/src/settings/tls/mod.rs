@@ -6,16 +6,16 @@ mod disabled;
 mod files;
 
 #[cfg(not(feature = "quic"))]
-pub(crate) use disabled::{Certificates, Tls};
+pub use disabled::{Certificates, Tls};
 #[cfg(feature = "quic")]
-pub(crate) use files::Tls;
+pub use files::Tls;
 
 use crate::settings::choices::Transport;
 use crate::settings::report::Report;
 use crate::settings::table::{Settings, TABLE};
 
 #[cfg(feature = "quic")]
-pub(crate) type Certificates = swim_quic::internal::renewal::Certificates<Tls>;
+pub type Certificates = swim_quic::internal::renewal::Certificates<Tls>;
 
 /// Reads the certificates if the transport is QUIC. Otherwise, no setting for them may be given.
 pub(crate) fn read(settings: &Settings, report: &mut Report) -> Option<Tls> {
