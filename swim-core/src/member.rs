@@ -148,7 +148,7 @@ pub struct Member {
     #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize_metadata"))]
     pub metadata: HashMap<String, String>,
     /// Time of the last change to this record on this node's clock. It is not sent to others.
-    #[cfg_attr(feature = "serde", serde(skip, default = "crate::protocol::time_of_arrival"))]
+    #[cfg_attr(feature = "serde", serde(skip, default = "crate::clock::time_of_arrival"))]
     pub last_update: Instant,
 }
 

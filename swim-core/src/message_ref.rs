@@ -277,7 +277,7 @@ impl<'a> Updates<'a> {
         if let List::Members(members) = self.0 {
             return members.to_vec();
         }
-        let now = crate::protocol::time_of_arrival();
+        let now = crate::clock::time_of_arrival();
         let last_update = |index| match self.0 {
             List::Other(updates) => updates.last_update(index).unwrap_or(now),
             _ => now,

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::GossipProtocol;
-use super::clock::{Clock, SystemClock};
+use crate::clock::{Clock, SystemClock};
 use crate::config::{Config, Options, Timers};
 use crate::error::ConfigError;
 use crate::member::{Member, MemberId};

@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use foldhash::SharedSeed;
 use foldhash::quality::FoldHasher;
 
-use super::clock::random_seed;
+use crate::clock::random_seed;
 
 /// A hash function with random keys of its own.
 pub struct TableHasher {

@@ -26,7 +26,7 @@ impl Clock for SystemClock {
 }
 
 /// Converts between the instants of the caller and the times of the engine.
-pub(super) struct Timeline {
+pub(crate) struct Timeline {
     clock: Box<dyn Clock>,
     origin: Instant,
     /// The time that the caller has set in place of the clock's.
@@ -34,30 +34,30 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    pub(super) fn new(clock: Box<dyn Clock>, origin: Instant) -> Self {
+    pub(crate) fn new(clock: Box<dyn Clock>, origin: Instant) -> Self {
         Self { clock, origin, given: None }
     }
 
     /// Replaces the clock's time. Returns the time since the origin.
     #[inline]
-    pub(super) fn set(&mut self, now: Instant) -> Duration {
+    pub(crate) fn set(&mut self, now: Instant) -> Duration {
         let elapsed = now.saturating_duration_since(self.origin);
         self.given = Some((now, Time(micros(elapsed))));
         elapsed
     }
 
-    pub(super) fn now(&self) -> Instant {
+    pub(crate) fn now(&self) -> Instant {
         self.given.map_or_else(|| self.clock.now(), |(now, _)| now)
     }
 
-    pub(super) fn to_time(&self, instant: Instant) -> Time {
+    pub(crate) fn to_time(&self, instant: Instant) -> Time {
         match self.given {
             Some((given, time)) if given == instant => time,
             _ => Time(micros(instant.saturating_duration_since(self.origin))),
         }
     }
 
-    pub(super) fn to_instant(&self, time: Time) -> Instant {
+    pub(crate) fn to_instant(&self, time: Time) -> Instant {
         self.origin + Duration::from_micros(time.0)
     }
 }
@@ -69,12 +69,12 @@ pub(crate) fn time_of_arrival() -> Instant {
 
 /// Returns the seed of the member with this hash of its name. The seeds in the options of two
 /// members may be equal, and equal random numbers would lead both to the same decisions.
-pub(super) fn seed_of_member(configured: u64, name: u64) -> u64 {
+pub(crate) fn seed_of_member(configured: u64, name: u64) -> u64 {
     mix(configured ^ mix(name))
 }
 
 /// Returns a seed that differs on each start.
 #[expect(clippy::disallowed_methods, reason = "the exempt file")]
-pub(super) fn random_seed() -> u64 {
+pub(crate) fn random_seed() -> u64 {
     RandomState::new().hash_one(0u64)
 }
