@@ -4,7 +4,7 @@
 use std::error::Error;
 use std::io::{self, ErrorKind};
 
-use crate::net::socket_errors::errno;
+use crate::socket_errors::errno;
 
 /// A resource that this process or its host has run out of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::net::stats::NetStats;
+use crate::net_stats::NetStats;
 
 use crate::error::CertificateProblem;
 

@@ -4,7 +4,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use socket2::SockRef;
-use swim_transport::internal::wildcard::Wildcard;
+use swim_transport::internal::Wildcard;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 

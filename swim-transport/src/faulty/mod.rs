@@ -39,7 +39,7 @@ use std::time::SystemTime;
 use bytes::BytesMut;
 
 use crate::error::Oversize;
-use crate::net::stats::NetStats;
+use crate::net_stats::NetStats;
 use crate::transport::{MembersAt, Transport, WatchPort};
 use delay::DelayQueue;
 use faults::Faults;

@@ -9,7 +9,7 @@ use bytes::BytesMut;
 
 use super::connector::Connector;
 use crate::error::CertificateProblem;
-use crate::net::stats::NetStats;
+use crate::net_stats::NetStats;
 use crate::transport::{Transport, WatchPort};
 
 /// The changes that a [`Hooked`](crate::Hooked) transport makes to the transport `T`.

@@ -13,7 +13,7 @@ use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::error::{CertificateProblem, Oversize};
-use crate::net::stats::NetStats;
+use crate::net_stats::NetStats;
 use crate::transport::{MembersAt, Transport, WatchPort};
 use connector::Connector;
 use hooks::Hooks;

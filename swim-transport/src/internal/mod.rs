@@ -2,9 +2,9 @@
 
 pub mod blocking;
 mod boxed;
-#[cfg(feature = "_wildcard")]
-pub mod wildcard;
 
 pub use self::boxed::{BoxFuture, boxed};
+#[cfg(feature = "_wildcard")]
+pub use crate::net::wildcard::Wildcard;
 pub use crate::net::{canonical, explain_connect_error, refuse_self_connection, without_delay};
 pub use crate::shortage::is_shortage;

@@ -2,10 +2,10 @@
 
 mod dual_stack;
 mod polled_socket;
-pub(crate) mod socket_errors;
-pub(crate) mod stats;
 mod tcp;
 mod udp;
+#[cfg(feature = "_wildcard")]
+pub(crate) mod wildcard;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -15,13 +15,12 @@ use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 
 use crate::error::{BindError, Oversize, Protocol};
+use crate::net_stats::{Counters, NetStats};
 use crate::transport::Transport;
-use stats::Counters;
 use tcp::Tcp;
 use udp::Udp;
 
 pub use dual_stack::canonical;
-pub use stats::NetStats;
 pub use tcp::{explain_connect_error, refuse_self_connection, without_delay};
 
 /// Number of ports to try if port 0 is requested. On a busy machine, about one port in several

@@ -8,9 +8,9 @@ use socket2::{Domain, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::dual_stack::{canonical, enable_dual_stack};
-use super::socket_errors;
-use super::stats::Counters;
+use crate::net_stats::Counters;
 use crate::shortage::Shortage;
+use crate::socket_errors;
 
 /// Maximum number of streams that wait in the kernel to be accepted. The queue fills when many
 /// members join or when this node is paused. Linux then ignores further handshakes, so that clients

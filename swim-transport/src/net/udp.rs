@@ -9,10 +9,10 @@ use socket2::{Domain, SockAddr, Socket, Type};
 
 use super::dual_stack::{canonical, enable_dual_stack};
 use super::polled_socket::PolledSocket;
-use super::socket_errors::{self, Loss};
-use super::stats::Counters;
 #[cfg(all(feature = "pktinfo", target_os = "linux"))]
-use crate::internal::wildcard::Wildcard;
+use super::wildcard::Wildcard;
+use crate::net_stats::Counters;
+use crate::socket_errors::{self, Loss};
 
 /// Maximum payload for both IP versions: 65,535 less 20 bytes of IPv4 header and 8 bytes of UDP
 /// header. IPv6 allows 20 bytes more, but then the limit would depend on the destination.

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use super::socket_errors::Loss;
+use crate::socket_errors::Loss;
 
 /// Counts of one [`NetTransport`](crate::NetTransport) since it was bound.
 ///
