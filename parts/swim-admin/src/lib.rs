@@ -17,7 +17,6 @@ pub mod error;
 pub mod flags;
 #[cfg(feature = "server")]
 mod http;
-mod metrics;
 mod openapi;
 #[cfg(feature = "catalog")]
 mod own_instances;

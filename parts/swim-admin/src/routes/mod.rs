@@ -22,6 +22,7 @@ pub mod leave;
 pub mod maintenance;
 pub mod members;
 pub mod metadata;
+mod metrics;
 mod openapi;
 pub(crate) mod page;
 pub mod query;
@@ -50,7 +51,7 @@ use crate::auth::access::Credentials;
 use crate::auth::{self, Needs, PathKind, Peer};
 use crate::error::ApiError;
 use crate::openapi::Operation;
-use crate::{Admin, Shared, Token, metrics};
+use crate::{Admin, Shared, Token};
 
 /// A method and a path, with their handler and their description.
 struct Route {

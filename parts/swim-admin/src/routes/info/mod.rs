@@ -18,9 +18,10 @@ use crate::openapi::Operation;
 use crate::routes::history::IncidentBody;
 use crate::routes::join::UnansweredBody;
 use crate::routes::members::STATES;
+use crate::routes::metrics;
 use crate::routes::{health, history};
 use crate::time::{millis, rfc3339};
-use crate::{Admin, ApiError, Shared, flags, metrics};
+use crate::{Admin, ApiError, Shared, flags};
 
 /// Maximum number of accusations in the response.
 const MAX_ACCUSATIONS: usize = 8;
