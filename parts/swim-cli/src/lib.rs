@@ -11,4 +11,3 @@ pub mod commands;
 mod demo;
 pub mod output;
 pub mod signals;
-mod top;

@@ -198,7 +198,7 @@ A dash means no value yet. SEEN, RTT and STREAM of the agent itself are always d
 #[cfg(test)]
 mod tests {
     use super::{Length, key_regex, regex, table};
-    use crate::top::fixtures::members;
+    use crate::commands::top::fixtures::members;
     use swim_admin::routes::members::MembersBody;
 
     #[test]

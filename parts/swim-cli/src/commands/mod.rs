@@ -7,11 +7,11 @@ mod debug;
 #[cfg(feature = "catalog")]
 mod deploy_marks;
 mod event;
-pub(crate) mod event_line;
+mod event_line;
 mod force_leave;
 pub mod help;
-pub(crate) mod history;
-pub(crate) mod info;
+mod history;
+mod info;
 mod join;
 mod keygen;
 mod keys;
@@ -22,7 +22,7 @@ mod maintenance;
 mod man_pages;
 mod members;
 pub mod meta;
-pub(crate) mod monitor;
+mod monitor;
 pub(crate) mod query;
 mod reachability;
 mod ready;
@@ -35,13 +35,14 @@ mod services;
 pub mod tips;
 #[cfg(feature = "tls")]
 pub mod tls;
+mod top;
 mod version;
 mod versions;
 
 use clap::Subcommand;
 
+use crate::demo;
 use crate::output::failure::Failure;
-use crate::{demo, top};
 
 /// The commands that do not need the settings of an agent.
 #[derive(Subcommand)]

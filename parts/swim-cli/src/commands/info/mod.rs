@@ -388,7 +388,7 @@ fn write_field(text: &mut String, label: &str, value: &str, description: Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::top::fixtures;
+    use crate::commands::top::fixtures;
 
     #[test]
     fn pipe_gets_all_lines_and_counters() {

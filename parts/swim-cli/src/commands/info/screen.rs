@@ -193,7 +193,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::top::fixtures;
+    use crate::commands::top::fixtures;
 
     /// Returns a healthy agent, with these fields changed.
     fn agent(fields: Value) -> InfoBody {

@@ -54,7 +54,7 @@ mod tests {
     use swim_admin::routes::info::CertificateBody;
 
     use super::*;
-    use crate::top::fixtures;
+    use crate::commands::top::fixtures;
 
     #[test]
     fn stricter_of_key_and_certificate_decides() {

@@ -5,12 +5,12 @@ use ratatui::layout::Rect;
 use ratatui::text::Span;
 use swim_admin::routes::members::MemberBody;
 
+use crate::commands::top::draw::columns::Room::{UpTo, Whole};
+use crate::commands::top::draw::columns::{Columns, Page, page_height};
+use crate::commands::top::draw::theme::Theme;
+use crate::commands::top::state::TopState;
 use crate::output::length::Length;
 use crate::output::member;
-use crate::top::draw::columns::Room::{UpTo, Whole};
-use crate::top::draw::columns::{Columns, Page, page_height};
-use crate::top::draw::theme::Theme;
-use crate::top::state::TopState;
 
 const COLUMNS: Columns<8> = Columns {
     titles: member::HEADER,

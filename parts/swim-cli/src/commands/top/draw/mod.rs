@@ -18,8 +18,8 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::Line;
 use ratatui::widgets::{Paragraph, Wrap};
 
+use crate::commands::top::state::{Pane, TopState};
 use crate::output::printable;
-use crate::top::state::{Pane, TopState};
 use ellipsis::cut_line;
 use header::header_lines;
 use panes::{details_pane, events_pane, help_pane};

@@ -6,10 +6,10 @@ use ratatui::style::{Modifier, Style};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Row, Table, TableState};
 
-use crate::top::draw::ellipsis::cut;
-use crate::top::draw::names;
-use crate::top::draw::theme::bold;
-use crate::top::state::TopState;
+use crate::commands::top::draw::ellipsis::cut;
+use crate::commands::top::draw::names;
+use crate::commands::top::draw::theme::bold;
+use crate::commands::top::state::TopState;
 
 const SPACING: usize = 2;
 

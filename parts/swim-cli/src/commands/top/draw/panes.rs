@@ -6,13 +6,13 @@ use ratatui::text::{Line, Span};
 use swim_admin::routes::members::MemberBody;
 
 use crate::commands::history;
+use crate::commands::top::draw::theme::{Theme, bold};
+use crate::commands::top::keys;
+use crate::commands::top::state::TopState;
 use crate::output::cause::Reader;
 use crate::output::instance::InstanceText;
 use crate::output::length::Length;
 use crate::output::{member, printable, wrap};
-use crate::top::draw::theme::{Theme, bold};
-use crate::top::keys;
-use crate::top::state::TopState;
 
 /// The width of the labels in the details of a member.
 const LABEL_WIDTH: usize = 14;

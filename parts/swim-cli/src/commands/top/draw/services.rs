@@ -4,12 +4,12 @@ use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::text::Span;
 
+use crate::commands::top::draw::columns::Room::{UpTo, Whole};
+use crate::commands::top::draw::columns::{Columns, Page, page_height};
+use crate::commands::top::draw::theme::Theme;
+use crate::commands::top::services::InstanceRow;
+use crate::commands::top::state::{Pane, TopState};
 use crate::output;
-use crate::top::draw::columns::Room::{UpTo, Whole};
-use crate::top::draw::columns::{Columns, Page, page_height};
-use crate::top::draw::theme::Theme;
-use crate::top::services::InstanceRow;
-use crate::top::state::{Pane, TopState};
 
 const COLUMNS: Columns<7> = Columns {
     titles: ["SERVICE", "HEALTHY", "MEMBER", "STATUS", "ADDRESS", "TAGS", "REASON"],

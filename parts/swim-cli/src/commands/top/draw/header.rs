@@ -8,9 +8,9 @@ use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::info::problems::{self, Severity};
 
 use crate::commands::info::HIDDEN;
+use crate::commands::top::draw::theme::{Theme, bold};
+use crate::commands::top::state::TopState;
 use crate::output::{self, printable};
-use crate::top::draw::theme::{Theme, bold};
-use crate::top::state::TopState;
 
 /// A narrower screen needs its lines for the members.
 const MIN_WIDTH_FOR_DETAILS: usize = 60;

@@ -5,8 +5,8 @@ use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::info::affected::Affected;
 use swim_admin::routes::members::MembersBody;
 
+use crate::commands::top::state::TopState;
 use crate::output::instance::InstanceText;
-use crate::top::state::TopState;
 
 /// Returns the state of an agent with this uptime and this number of sent datagrams.
 pub(crate) fn info(uptime_ms: u64, sent: u64) -> InfoBody {

@@ -15,11 +15,11 @@ use swim_cluster::EventStream;
 
 use crate::client::{Client, Lines};
 use crate::commands::event_line::EventLine;
+use crate::commands::top::state::MemberDetails;
 use crate::commands::{info, monitor};
 use crate::output::failure::{Failure, cannot};
 use crate::output::instance::InstanceText;
 use crate::signals::{Hangups, Signals};
-use crate::top::state::MemberDetails;
 
 /// Time between two requests to the agent.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -7,11 +7,11 @@ use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::members::{MemberBody, MemberDetailBody, MembersBody};
 
 use crate::commands::event_line::EventLine;
+use crate::commands::top::cursor::Cursor;
+use crate::commands::top::keys::{Action, Movement};
+use crate::commands::top::rows::{self, Sort};
+use crate::commands::top::services::{InstanceRow, Services};
 use crate::output::instance::InstanceText;
-use crate::top::cursor::Cursor;
-use crate::top::keys::{Action, Movement};
-use crate::top::rows::{self, Sort};
-use crate::top::services::{InstanceRow, Services};
 
 /// Maximum number of events that are kept.
 const MAX_EVENTS: usize = 500;
@@ -341,8 +341,8 @@ mod tests {
     use std::time::{Duration, Instant};
 
     use super::{Pane, Sort, TopState};
-    use crate::top::fixtures::{four_members, info, members};
-    use crate::top::keys::{Action, Movement};
+    use crate::commands::top::fixtures::{four_members, info, members};
+    use crate::commands::top::keys::{Action, Movement};
 
     fn names(state: &mut TopState) -> String {
         let (rows, _) = state.visible_rows(100);

@@ -1,7 +1,7 @@
 //! The instances of all services, in the order of their table.
 
+use crate::commands::top::cursor::Cursor;
 use crate::output::instance::InstanceText;
-use crate::top::cursor::Cursor;
 
 /// An instance, with the counts of its service.
 pub(crate) struct InstanceRow {

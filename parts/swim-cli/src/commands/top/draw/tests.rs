@@ -13,9 +13,9 @@ use swim_admin::routes::members::MemberDetailBody;
 
 use super::{Theme, draw_screen};
 use crate::commands::event_line::EventLine;
-use crate::top::fixtures::{four_members, info, instance, members};
-use crate::top::keys::{Action, Movement};
-use crate::top::state::TopState;
+use crate::commands::top::fixtures::{four_members, info, instance, members};
+use crate::commands::top::keys::{Action, Movement};
+use crate::commands::top::state::TopState;
 
 const COLOR: Theme = Theme { color: true };
 
