@@ -39,6 +39,7 @@
 #![forbid(unsafe_code)]
 
 mod catalog;
+mod check;
 pub mod consul;
 pub mod dns;
 mod error;
@@ -58,9 +59,9 @@ mod time;
 mod view;
 
 pub use catalog::{Catalog, Summary};
+pub use check::Check;
 pub use error::CatalogError;
 pub use instance::{Instance, InstanceInfo};
-pub use local::checks::Check;
 pub use local::running::{CheckState, OwnService};
 pub use location::Location;
 pub use record::KEY_PREFIX;

@@ -147,7 +147,7 @@ pub(crate) fn decode(
     if let Some(address) = address {
         service.set_address(&address);
     }
-    service.validate_accepted().ok()?;
+    service.validate_fields().ok()?;
 
     let ip = service.address.unwrap_or(member_address).to_canonical();
     let location = match (service.host_name, port) {

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::check::Check;
 use crate::error::CatalogError;
-use crate::local::checks::Check;
 use crate::priority;
 use crate::tagged_address::TaggedAddress;
 
@@ -319,29 +319,8 @@ impl Service {
         })
     }
 
-    /// Checks a service that does not come from the configuration.
-    pub(crate) fn validate_registration(&self) -> Result<(), CatalogError> {
-        self.refuse_privileges().and_then(|()| self.validate())
-    }
-
-    /// Refuses the checks that only the configuration may have.
-    pub(crate) fn refuse_privileges(&self) -> Result<(), CatalogError> {
-        let Some(privilege) = self.checks.iter().find_map(Check::privilege) else { return Ok(()) };
-        let why = format!("a check with {privilege} is allowed only in the configuration file");
-        Err(CatalogError::Invalid(why))
-    }
-
-    /// Checks all fields.
-    ///
-    /// # Errors
-    /// The first field that is invalid.
-    pub fn validate(&self) -> Result<(), CatalogError> {
-        self.validate_accepted()?;
-        priority::validate(&self.metadata).map_err(CatalogError::Invalid)
-    }
-
-    /// Checks a service that is stored or published. An older release may have accepted it.
-    pub(crate) fn validate_accepted(&self) -> Result<(), CatalogError> {
+    /// Checks the fields of a service that is stored or published, but not each of its checks.
+    pub(crate) fn validate_fields(&self) -> Result<(), CatalogError> {
         let is_text =
             |text: &str, max| (1..=max).contains(&text.len()) && !text.contains(char::is_control);
         let is_pair =
@@ -385,7 +364,7 @@ impl Service {
         } else if check_ids().len() < self.checks.len() {
             "two checks of the service have the same ID".to_owned()
         } else {
-            return self.checks.iter().try_for_each(Check::validate).map_err(CatalogError::Invalid);
+            return Ok(());
         };
         Err(CatalogError::Invalid(why))
     }

@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use super::echoes::Echo;
 use super::fields::Fields;
 use super::refusal::Refusal;
-use crate::local::checks::Check;
+use crate::check::Check;
 use crate::service::Service;
 use crate::status::Status;
 use crate::tagged_address::TaggedAddress;

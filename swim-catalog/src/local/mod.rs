@@ -1,4 +1,4 @@
-//! This host's services, their checks and their storage. Nothing here imports from `view`.
+//! This host's services, their checks and their storage.
 
 pub(crate) mod change_log;
 pub(crate) mod checks;
@@ -10,3 +10,4 @@ mod restored;
 pub(crate) mod running;
 pub(crate) mod sources;
 pub(crate) mod storage;
+mod validation;

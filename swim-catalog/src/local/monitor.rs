@@ -359,7 +359,7 @@ mod tests {
     use swim_util::right::Obstacle;
 
     use super::*;
-    use crate::local::checks::Check;
+    use crate::check::Check;
     use crate::status::Status::{Critical, Passing, Warning};
 
     const TTL: Duration = Duration::from_secs(10);

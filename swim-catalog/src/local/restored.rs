@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::local::checks::{Check, Plan, Verdict, own_words};
+use crate::check::Check;
+use crate::local::checks::{Plan, Verdict, own_words};
 use crate::local::storage::{Report, Reports, is_position, report_keys};
 use crate::service::Service;
 use crate::status::Status;

@@ -9,9 +9,9 @@ use tokio_rustls::rustls::pki_types::{PrivateKeyDer, UnixTime};
 use tokio_rustls::rustls::sign::{CertifiedKey, SigningKey};
 use x509_parser::parse_x509_certificate;
 
-use super::Check;
 use super::failure::Failure;
 use super::tls_files::{Read, read_certificates, read_pem};
+use crate::check::Check;
 
 /// The files of a client certificate. One file may have both parts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

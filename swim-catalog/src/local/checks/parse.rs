@@ -10,11 +10,12 @@ use super::client_certificate::CertificateFiles;
 use super::command::Command;
 use super::grpc::Call;
 use super::plan::{CheckLabels, Plan, Target, Timing};
-use super::request::{ASCII_HOST, HttpOptions, MAX_BODY, Request, parse_headers, parse_method};
+use super::request::{ASCII_HOST, HttpOptions, Request, parse_headers, parse_method};
 use super::tcp::Tcp;
 use super::tls::Tls;
-use super::{
-    Check, INITIAL_STATUSES, MAX_NAME, MAX_NOTES, MAX_TARGET, MAX_THRESHOLD, MAX_WARNING_STATUSES,
+use crate::check::{
+    Check, INITIAL_STATUSES, MAX_BODY, MAX_NAME, MAX_NOTES, MAX_TARGET, MAX_THRESHOLD,
+    MAX_WARNING_STATUSES,
 };
 
 const MIN_TIME: Duration = Duration::from_millis(10);

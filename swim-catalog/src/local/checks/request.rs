@@ -12,12 +12,10 @@ use swim_util::right::CHECK_HEADER;
 use url::Url;
 
 use super::tls::Tls;
+use crate::check::{MAX_HEADERS, MAX_METHOD};
 
-pub(super) const MAX_HEADERS: usize = 32;
 /// Maximum bytes of all names and values.
 const MAX_HEADER_BYTES: usize = 8_192;
-pub(super) const MAX_METHOD: usize = 32;
-pub(super) const MAX_BODY: usize = 8_192;
 
 pub(super) const ASCII_HOST: &str =
     "a host name must be ASCII here: write it in Punycode, as in xn--bcher-kva.example";

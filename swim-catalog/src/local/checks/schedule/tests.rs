@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use swim_cluster::internal::lock;
 
 use super::*;
-use crate::local::checks::Check;
+use crate::check::Check;
 use crate::local::checks::plan::{DEFAULT_INTERVAL, DEFAULT_TIMEOUT};
 
 const SECOND: Duration = Duration::from_secs(1);
