@@ -66,6 +66,16 @@ class Circles(unittest.TestCase):
             found, ["a/b.rs -> c.rs: C", "a/mod.rs -> a/b.rs: B", "c.rs -> a/mod.rs: A"]
         )
 
+    def test_folders_are_in_circle_although_no_files_are(self) -> None:
+        found = circles(
+            lib="mod a; mod c;",
+            a__mod="mod high; pub mod low;",
+            a__high="use crate::c::C;",
+            a__low="pub struct Low;",
+            c="use crate::a::low::Low; pub struct C;",
+        )
+        self.assertEqual(found, ["a/high.rs -> c.rs: C", "c.rs -> a: Low"])
+
     def test_test_modules_comments_and_strings_do_not_count(self) -> None:
         b = """
             pub struct B; // use crate::a::A;

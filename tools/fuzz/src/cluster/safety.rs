@@ -1,8 +1,6 @@
 //! Properties of member lists that hold even if packets are lost, delayed or duplicated (SWIM,
 //! section 4.2).
 
-use swim_core::{GossipMessage, Incarnation, MemberId, MemberState};
-
 use super::node::{Node, name};
 use super::packets::gossip_address;
 
@@ -31,30 +29,5 @@ pub(super) fn check(nodes: &mut [Node], at: usize) {
         } else {
             *tombstone = (*tombstone).max(Some(incarnation));
         }
-    }
-}
-
-/// Lists the members that a message reports as alive, with their incarnations.
-pub(super) fn alive_reports(message: &GossipMessage) -> Vec<(MemberId, Incarnation)> {
-    let alive = |id: &MemberId, state, incarnation| {
-        (state == MemberState::Alive).then(|| (id.clone(), incarnation))
-    };
-    match message {
-        GossipMessage::Gossip { updates } | GossipMessage::Delta { updates, .. } => {
-            updates.iter().filter_map(|it| alive(&it.id, it.state, it.incarnation)).collect()
-        }
-        GossipMessage::Sync { members } => {
-            members.iter().filter_map(|it| alive(&it.id, it.state, it.incarnation)).collect()
-        }
-        _ => Vec::new(),
-    }
-}
-
-/// Checks that the node accepted these incarnations or has higher ones.
-pub(super) fn assert_refutation_wins(node: &Node, reports: &[(MemberId, Incarnation)]) {
-    for (id, incarnation) in reports.iter().filter(|(id, _)| *id != name(node.at)) {
-        let behind =
-            node.protocol.member(id).is_some_and(|listed| listed.incarnation < *incarnation);
-        assert!(!behind, "{} ignored that {id} is alive at {incarnation}", node.at);
     }
 }
