@@ -2,14 +2,12 @@
 //!
 //! A lock belongs to a file and not to its name. After a deletion, it keeps no other node away.
 
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File, Metadata, TryLockError};
 #[cfg(unix)]
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::{fmt, io};
-
-use fs4::TryLockError;
 
 use crate::error::state::StateError;
 use crate::util::file::{create_directory, open_private};
@@ -152,7 +150,7 @@ pub(super) fn lock_file(directory: &Path) -> Result<File, StateError> {
         opened => opened,
     };
     let file = file.map_err(|source| StateError::Io { path: path.clone(), source })?;
-    match fs4::FileExt::try_lock(&file) {
+    match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(StateError::InUse { path: directory.to_owned() }),
         Err(TryLockError::Error(source)) => Err(StateError::Io { path, source }),

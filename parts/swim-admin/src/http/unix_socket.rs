@@ -49,7 +49,7 @@ pub(super) async fn bind(path: &Path, mode: SocketMode) -> io::Result<(SocketFil
 async fn lock_directory(path: &Path) -> Option<fs::File> {
     let directory = fs::File::open(path.parent()?).ok()?;
     let start = time::Instant::now();
-    while let Err(fs4::TryLockError::WouldBlock) = fs4::FileExt::try_lock(&directory) {
+    while let Err(fs::TryLockError::WouldBlock) = directory.try_lock() {
         if start.elapsed() > LOCK_TIMEOUT {
             return None;
         }

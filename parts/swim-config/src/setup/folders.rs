@@ -147,7 +147,7 @@ fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
 fn lock(folder: &Path) -> io::Result<fs::File> {
     let file = fs::File::open(folder)?;
     // NFS cannot lock a directory, which is no reason to fail.
-    let _ = rustix::fs::flock(&file, rustix::fs::FlockOperation::LockExclusive);
+    let _ = file.lock();
     Ok(file)
 }
 

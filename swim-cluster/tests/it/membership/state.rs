@@ -30,7 +30,7 @@ pub(crate) async fn start_first(network: &Network, directory: &Path, epoch: u32)
 /// Returns whether no agent has the directory locked.
 fn is_unlocked(directory: &Path) -> bool {
     let lock = File::open(directory.join("lock")).expect("a data directory");
-    fs4::FileExt::try_lock(&lock).is_ok()
+    lock.try_lock().is_ok()
 }
 
 /// Waits until the saved members satisfy `wanted`.
