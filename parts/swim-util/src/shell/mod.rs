@@ -68,11 +68,13 @@ pub fn spawn(mut command: Command, reach: Reach) -> io::Result<Running> {
 /// Returns the start of a running process, which distinguishes it from a later one with its ID.
 /// Only Linux has that.
 pub fn start_of_process(id: u32) -> Option<u64> {
-    #[cfg(target_os = "linux")]
-    let start_of = descendants::start_of;
-    #[cfg(not(target_os = "linux"))]
-    let start_of = |_: u32| None;
-    start_of(id)
+    cfg_select! {
+        target_os = "linux" => descendants::start_of(id),
+        _ => {
+            let _ = id;
+            None
+        }
+    }
 }
 
 impl Running {
