@@ -1,4 +1,5 @@
 //! Tests of a first host, which has no seeds, and restarts with a wrong key. Virtual time.
+#![cfg(feature = "seal")]
 
 use std::path::PathBuf;
 use std::time::Duration;
