@@ -27,15 +27,17 @@ jobs:
       TARGET: ${{ inputs.target }}
       DEBEMAIL: ${{ vars.DEBEMAIL }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.12"
       - if: runner.os == 'Linux'
         run: |
           sudo apt-get update && sudo apt-get install --yes musl-tools
           echo "TARGET_CC=musl-gcc" >> "$GITHUB_ENV"
-      - run: rustup default stable && rustup target add "$TARGET"
+      # The runner's own copy of `stable` can be older than the code requires.
+      - run: rustup update --no-self-update stable && rustup default stable
+      - run: rustup target add "$TARGET"
       # The stages run the tests on Linux.
       - if: runner.os != 'Linux'
         run: cargo test --locked --no-fail-fast
@@ -44,7 +46,7 @@ jobs:
         run: sudo .ci/release/installed --built
       - name: The tag names this version
         run: ls target/packages/swim-"${GITHUB_REF_NAME#v}-$TARGET"*
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ inputs.target }}
           path: target/packages/swim*

@@ -19,8 +19,9 @@ jobs:
     continue-on-error: ${{ !startsWith(matrix.os, 'ubuntu') }}
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
-      - run: rustup default stable
+      - uses: actions/checkout@v7
+      # The runner's own copy of `stable` can be older than the code requires.
+      - run: rustup update --no-self-update stable && rustup default stable
       - uses: Swatinem/rust-cache@v2
         with:
           cache-on-failure: true
