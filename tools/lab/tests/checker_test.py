@@ -385,11 +385,11 @@ class Changes(unittest.TestCase):
         self.assertEqual(kinds(*history, reading(20, "v1")), [])
         self.assertEqual(kinds(*history, reading(20, None)), ["acknowledged change lost"])
 
-    def test_only_an_old_release_loses_keys(self) -> None:
+    def test_acknowledged_key_survives_an_upgrade(self) -> None:
         written, lost = change(0, "v1", "acknowledged", "key k"), reading(20, None, "key k")
         self.assertEqual(kinds(written, down(1, 2), lost), ["acknowledged change lost"])
         upgrade = dataclasses.replace(down(1, 2), kind="upgrade")
-        self.assertEqual(kinds(written, upgrade, lost), [])
+        self.assertEqual(kinds(written, upgrade, lost), ["acknowledged change lost"])
 
     def test_refused_change_has_changed_nothing(self) -> None:
         history = (Fault(0, 9, "full disk", ["a"]), change(1, "v1", "refused"))

@@ -32,12 +32,6 @@ def _writes(facts: Facts, agent: str, subject: str) -> list[Change]:
         # An error is no refusal if the agent may have been unable to answer.
         is_cut_off = it.outcome == "refused" and facts.hindered[agent].overlaps(it.at, it.until)
         writes.append(dataclasses.replace(it, outcome="open") if is_cut_off else it)
-    if subject.startswith("key "):
-        # The old release may be one that stores no keys.
-        downs = [it for it in facts.downs if it.agent == agent]
-        upgrade = max((it.at for it in downs if it.kind == "upgrade"), default=-math.inf)
-        for down in (it for it in downs if it.at <= upgrade):
-            writes.append(Change(down.at, down.started, agent, subject, None, "open"))
     return sorted(writes, key=lambda it: it.at)
 
 
