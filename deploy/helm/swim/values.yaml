@@ -95,5 +95,5 @@ affinity: {}
 # Default: a StatefulSet prefers different nodes. The default labelSelector selects the agents.
 topologySpreadConstraints: []
 
-# Do not change this. An upgrade from 0.8.0 with --reuse-values lacks it, and all later defaults.
+# Do not change this. Values that were reused since 0.8.0 lack it, and all later defaults.
 hasPodDefaults: true

@@ -57,8 +57,8 @@ prometheus.io/path: /metrics
 {{- end }}
 
 {{/*
-An upgrade from 0.8.0 with --reuse-values gets none of the later defaults of values.yaml, so they
-are repeated here. Otherwise a missing ID means that the user has removed it.
+--reuse-values keeps the defaults of the first installation, through any number of upgrades. Those
+of 0.8.0 lack the IDs, so they are repeated here. Otherwise the user has removed a missing ID.
 */}}
 {{- define "swim.podSecurityContext" -}}
 {{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
