@@ -7,11 +7,11 @@ import signal
 from compatibility_lib.cluster import Cluster, step
 from lab import Agent, Failure, wait
 
-SERVICE = """[[services]]
+CONFIG = """[[services]]
 name = "web"
 port = 80
-"""
-HANDLER = """[[event_handlers]]
+
+[[event_handlers]]
 filter = "query:update"
 command = "sh"
 drain = "web"
@@ -33,7 +33,7 @@ def has_whole_view(agent: Agent) -> bool:
 def try_deploys(cluster: Cluster) -> None:
     """The release reads neither a failure nor a refusal as a success, and keeps a mark."""
     config = cluster.place / "deploys.toml"
-    config.write_text(SERVICE + HANDLER)
+    config.write_text(CONFIG)
     old = cluster.add("old-sender")
     arguments = ("--config", str(config), "--join", old.gossip)
     host = cluster.add("new-host", *arguments)
@@ -45,36 +45,35 @@ def try_deploys(cluster: Cluster) -> None:
             condition=lambda agent: states(agent) == list(wanted),
         )
 
-    def deploy(command: str, *, succeeds: bool) -> None:
+    def deploy(command: str, *, error: str = "") -> None:
         wait("the host knows all instances", lambda: has_whole_view(host))
         words = ("query", "update", command, "--member", host.name, "--relay=1", "--batch=1")
         done = old.run(*words, "--timeout=20s")
-        if (done.returncode == 0) != succeeds or not succeeds and "failed" not in done.stderr:
+        if bool(done.returncode) != bool(error) or error not in done.stderr:
             raise Failure(f"the deploy of {command!r} ends with {done.returncode}: {done.stderr}")
 
     def restart(*, is_old: bool) -> None:
         host.end(signal.SIGTERM)
-        config.write_text(SERVICE if is_old else SERVICE + HANDLER)
         host.program = cluster.old if is_old else cluster.today
         host.start(*arguments, until="ready")
 
     with step("a rolling deploy"):
         expect("passing")
-        deploy("exit 3", succeeds=False)
+        deploy("exit 3", error="failed")
         expect(FAILED)
     with step("its mark after a rollback"):
         restart(is_old=True)
         expect(FAILED)
         restart(is_old=False)
-        deploy("true", succeeds=True)
+        deploy("true")
         expect("passing")
         old.swim("service", "add", "web", "--port=80")
         old.swim("service", "maintenance", "web", "on")
         expect("passing", "maintenance")
-        deploy("true", succeeds=False)
+        deploy("true", error="the last healthy instance")
         old.swim("service", "maintenance", "web", "off")
         expect("passing", "passing")
-        deploy("exit 3", succeeds=False)
+        deploy("exit 3", error="failed")
         restart(is_old=True)
         host.swim("service", "maintenance", "web", "off")
         restart(is_old=False)

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from compatibility_lib.extended import has_all, send, stored_services
+from compatibility_lib.extended import expect, has_all, send, stored_services
 from lab import Agent, Failure, Lab, seconds_until, wait
 from stored_files_lib import sample
 
@@ -22,13 +22,15 @@ def copied(
 ) -> Iterator[tuple[Lab, Agent, Agent]]:
     """Yields a lab with a copy of the sample, its running peer, and its owner, not started yet.
 
-    Stored members and reports expire. With the library `faketime`, the agents' clocks go on from
-    the time of the sample.
+    Stored members, reports and events expire. With the library `faketime`, the agents' clocks go on
+    from the time of the sample.
     """
     with Lab(program) as lab, lab.logs_on_failure():
         shutil.copytree(folder / "data", lab.folder / "data")
         lab.secret_file("keyring", (folder / "keyring").read_text())
         peer, owner = sample.member(lab, "peer"), sample.owner(lab, version)
+        if sample.is_since(version, "0.12.0"):
+            lab.secret_file("owner.keyring.history", (folder / "keyring.history").read_text())
         if faketime:
             offset = shown_before(folder)["unix_time"] + 2 - int(time.time())
             clock = {"FAKETIME": f"{offset:+}", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
@@ -55,6 +57,8 @@ def open_sample(program: Path, version: str, folder: Path, faketime: Path | None
         expect_answers(owner, version, before["answers"])
         for words in missed_events(version):
             wait(f"the handler gets {words}", lambda: sample.has_handled(lab, *words))
+        if sample.is_since(version, "0.12.0"):
+            expect_events(lab, before["waiting_events"])
 
         # No answer shows the options of a check, so the program must write them again.
         owner.swim("service", "add", "later", "--port", "1", "--check-ttl", "1h")
@@ -66,6 +70,50 @@ def open_sample(program: Path, version: str, folder: Path, faketime: Path | None
             raise Failure("the record of a dead member, with its incarnation, has changed")
         expect_stored(lab, folder, "later", "later-portless")
         expect_answers(owner.start(), version, before["answers"])
+        if sample.is_since(version, "0.12.0"):
+            repeat_deploy(owner)
+            extend_history(lab, peer, owner, folder)
+            restore_metadata(lab, owner, folder)
+            # None of these starts may have repeated an event.
+            owner.end(signal.SIGTERM)
+            expect_events(lab, before["waiting_events"])
+
+
+def expect_events(lab: Lab, expected: list[str]) -> None:
+    """Waits until the handler has got exactly these user events, each once."""
+    if seconds_until(lambda: sorted(sample.user_events(lab)) == sorted(expected)) is None:
+        raise Failure(f"the handler has got {sample.user_events(lab)}, and not {expected}")
+
+
+def repeat_deploy(owner: Agent) -> None:
+    """The next deploy ends the mark of the failed one. It never ends a maintenance."""
+    wait("the next deploy succeeds", lambda: sample.deploy(owner, "true"))
+    expect(owner, {sample.DEPLOYED: {"status": "passing"}})
+
+
+def extend_history(lab: Lab, peer: Agent, owner: Agent, folder: Path) -> None:
+    """Replaces the keyrings. The owner then writes all IDs that it has read, and the new one."""
+    key = lab.swim("keygen", "--out", "next.key").strip()
+    for agent in (owner, peer):
+        agent.end(signal.SIGTERM)
+        shutil.copy(lab.folder / "next.key", lab.folder / f"{agent.name}.keyring")
+    owner.start()
+    peer.start(f"--join={owner.gossip}")
+    file, before = lab.folder / "owner.keyring.history", (folder / "keyring.history").read_text()
+    wait("the history has the new key", lambda: key in file.read_text())
+    if file.read_text().split() != [*before.split(), key]:
+        raise Failure(f"the history {before.split()} has become {file.read_text().split()}")
+
+
+def restore_metadata(lab: Lab, owner: Agent, folder: Path) -> None:
+    """Deletes `state`, as a rename does. Only `metadata.state` has the metadata then."""
+    owner.end(signal.SIGTERM)
+    (lab.folder / "data/state").unlink()
+    shutil.copy(folder / "data/metadata.state", lab.folder / "data")
+    expected = shown_before(folder)["answers"]["metadata"]
+    metadata = owner.start().members()[owner.name]["metadata"]
+    if {key: metadata.get(key) for key in expected} != expected:
+        raise Failure(f"metadata.state has restored {metadata}, and not {expected}")
 
 
 def expect_stored(lab: Lab, folder: Path, *added: str) -> None:

@@ -4,6 +4,9 @@ A sample is a folder with the `data` directory and the `keyring` of the member `
 `shown.json`, which has the answers of that agent. Since 0.4.0, its host is then put into
 maintenance, which hides those answers until it ends. The keys protect no real cluster.
 
+Since 0.12.0, a sample also has `keyring.history`, user events that wait for a handler, and a
+service whose deploy has failed.
+
 | other member | when the sample is written | when it is opened |
 |---|---|---|
 | `peer` | runs, with a key and a service | runs without them |
@@ -14,6 +17,7 @@ maintenance, which hides those answers until it ends. The keys protect no real c
 
 from __future__ import annotations
 
+import json
 import shutil
 from typing import Any
 
@@ -29,6 +33,23 @@ OWN_KEY = ("own-key", "für später")
 REPORT_EVENT = (
     "echo $SWIM_EVENT $SWIM_KV_ACTION $SWIM_KV_KEY $SWIM_SERVICE_STATUS $SWIM_SERVICE_ID $(cat)"
 )
+DEPLOYED = "deployed"
+# The handler of user events finishes none of them while the file `hold` exists.
+HANDLERS = f"""
+[[event_handlers]]
+filter = "user"
+command = '''
+echo $SWIM_USER_NAME $SWIM_USER_ORIGIN $SWIM_USER_LTIME $(base64) >> user-events.log
+while [ -e hold ]; do sleep 0.1; done
+'''
+timeout = "10m"
+
+[[event_handlers]]
+filter = "query:update"
+command = "sh"
+drain = "{DEPLOYED}"
+drain_wait = "0s"
+"""
 
 
 def numbers(version: str) -> list[int]:
@@ -55,7 +76,22 @@ def owner(lab: Lab, version: str) -> Agent:
     (lab.folder / "events.log").touch()
     events = "member-join,member-failed" + (",kv,service" if is_since(version, "0.5.0") else "")
     handler = f"--event-handler={events}={REPORT_EVENT} >> events.log"
-    return member(lab, "owner", "--data-dir=data", "--meta=removed=no", handler)
+    flags = ["--data-dir=data", "--meta=removed=no", handler]
+    if is_since(version, "0.12.0"):
+        (lab.folder / "user-events.log").touch()
+        (lab.folder / "handlers.toml").write_text(HANDLERS)
+        flags.append("--config=handlers.toml")
+    return member(lab, "owner", *flags)
+
+
+def user_events(lab: Lab) -> list[str]:
+    """Returns the name, sender, Lamport time and payload in base64 of each handled user event."""
+    return (lab.folder / "user-events.log").read_text().splitlines()
+
+
+def deploy(agent: Agent, command: str) -> bool:
+    """Runs a step of a rolling deploy on the owner, and returns whether it has succeeded."""
+    return agent.run("query", "update", command, "--member=owner", "--timeout=20s").returncode == 0
 
 
 def has_handled(lab: Lab, *words: str) -> bool:
@@ -90,4 +126,8 @@ def shown(agent: Agent, version: str) -> dict[str, Any]:
         answers["lost"] = agent.get("/v1/services")["lost"]
     if is_since(version, "0.11.0"):
         answers["own_key"] = agent.swim("kv", "get", agent.name, OWN_KEY[0])
+    if is_since(version, "0.12.0"):
+        # An operator's maintenance with the same reason would have no such key.
+        mark = agent.swim("kv", "get", agent.name, f"swim.deploy/{DEPLOYED}")
+        answers["failed_deploy"] = json.loads(mark)
     return answers
