@@ -9,7 +9,7 @@ const firstNames = (names) => shortened(names.slice(0, 3)).join(', ') + (names.l
 
 /** Names the services that are down, are degraded, have a warning, or have a failed deploy. */
 function serviceNotes(services, affected) {
-  const lists = Object.entries({ ...services?.troubledNames(), 'failed deploy': affected?.failed_deploys?.names ?? [] });
+  const lists = Object.entries({ ...services?.troubledNames(), 'failed deploy': affected?.failed_deploys.names ?? [] });
   return lists.filter(([, names]) => names.length > 0).map(([word, names]) => `${word}: ${firstNames(names)}`);
 }
 

@@ -19,10 +19,8 @@ pub struct Affected {
     /// Services whose instances are all starting or in maintenance.
     pub unavailable_services: Names,
     /// Services with a check that warns on a live member.
-    #[serde(default)]
     pub warning_services: Names,
     /// Services that a failed deploy keeps out on a live member.
-    #[serde(default)]
     pub failed_deploys: Names,
 }
 

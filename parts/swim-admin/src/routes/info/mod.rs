@@ -139,7 +139,6 @@ pub struct InfoBody {
     pub doubt: Option<String>,
     /// A host that has tried to join with an unknown key in the last five minutes, if this agent
     /// has never had another member.
-    #[serde(default)]
     pub unknown_key_sender: Option<String>,
     /// Network coordinate: position, height (delay of the agent's own link) and relative error,
     /// which starts at 1.5, or 150 %. There is none if coordinates are disabled.
@@ -170,7 +169,6 @@ pub struct InfoBody {
     /// client with all rights gets the details.
     pub failed_reload: Option<String>,
     /// Each token file that the agent cannot use, with the reason and the effect on its tokens.
-    #[serde(default)]
     pub token_problems: Vec<String>,
     /// Each event handler that has failed for a key or an instance, until its retries succeed.
     pub failing_handlers: Vec<String>,
@@ -178,7 +176,6 @@ pub struct InfoBody {
     /// root or the agent's, if the agent has no tokens.
     pub restricted: bool,
     /// Why the agent cannot find the user of this client, with the remedy.
-    #[serde(default)]
     pub unknown_user: Option<String>,
     /// Lag of the key-value store: the longest time for which the agent has been waiting for the
     /// latest keys and services of a member.

@@ -248,7 +248,7 @@ mod tests {
             "version": "1", "state": "alive", "incarnation": "7", "uptime_ms": 1, "local_health": 0,
             "probe_interval_ms": 1000, "suspicion_timeout_ms": 5000, "updates_waiting": 0,
             "members": {"alive": 2, "suspect": suspect, "dead": dead, "left": left},
-            "view_hash": "00", "counters": {},
+            "view_hash": "00", "counters": {}, "token_problems": [],
             "convergence": {"avg_rounds_to_converge": 0, "message_overhead": 0,
                 "false_positive_rate": 0},
         });
