@@ -15,7 +15,7 @@ PLACES = {
     "swim": "usr/bin/swim",
     "deploy/swim.toml": "usr/share/swim/swim.toml",
     "deploy/swim.sysusers": "usr/lib/sysusers.d/swim.conf",
-    "deploy/swim.service": "lib/systemd/system/swim.service",
+    "deploy/swim.service": "usr/lib/systemd/system/swim.service",
     "deploy/prometheus-rules.yaml": "usr/share/doc/swim/examples/prometheus-rules.yaml",
     "deploy/grafana.json": "usr/share/doc/swim/examples/grafana.json",
     "completions/swim.bash": "usr/share/bash-completion/completions/swim",

@@ -12,6 +12,7 @@ from lib.manual import block
 CREDENTIAL = "[Service]\nLoadCredential=token:/etc/swim/operator.token\n"
 REFUSED = "/etc/swim/conf.d/refused.toml"
 PLAINTEXT = f"{DROP_INS}/allow-plaintext.conf"
+ENABLING_LINK = "/etc/systemd/system/multi-user.target.wants/swim.service"
 CHECKSUMS = "sha256sum /etc/swim/swim.toml /var/lib/swim/keyring"
 
 
@@ -44,7 +45,7 @@ def archive(site: Site) -> None:
 
 
 def upgrade(site: Site) -> None:
-    """An upgrade and a rollback keep the configuration, drop-ins, data and keys."""
+    """An upgrade and a rollback keep the enabled unit, the configuration, data and keys."""
     guest = site.guest
     site.install(packages.OLD)
     site.start_agent()
@@ -58,11 +59,12 @@ def upgrade(site: Site) -> None:
 
     for name, release, command in (
         ("new", packages.NEW, "apt install"),
-        ("old", packages.OLD, "--force-confold"),
+        ("old", packages.OLD, "dpkg --install"),
     ):
         site.install(release, command)
         site.wait_for_join()
         guest.run(f"test /proc/{site.unit('MainPID')}/exe -ef /usr/bin/swim")
+        guest.run(f"test -s {ENABLING_LINK}; systemctl is-enabled swim")
         assert_static_user(site)
         assert guest.run(CHECKSUMS) == checksums, "the configuration or the keyring has changed"
         guest.run("swim members | grep rack=kept; swim services kept | grep passing")

@@ -30,8 +30,8 @@ JOIN = f"{INVITE} | sudo swim init"
 def install_command(guest: Guest, release: Path, part: str = "apt install") -> str:
     """Copies a package, and returns the manual's command for it. A question fails without input."""
     (package,) = release.glob("*.deb")
-    if package.name not in guest.run("echo *.deb"):
-        guest.write(package.name, package.read_bytes())
+    # Until the version is raised, the packages of the checkout and of the release have one name.
+    guest.write(package.name, package.read_bytes())
     guest.write("SHA256SUMS", (release / "SHA256SUMS").read_bytes())
     return replaced(block("tasks/install", part), "swim_VERSION_amd64.deb", package.name)
 
