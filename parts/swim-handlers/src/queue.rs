@@ -60,15 +60,27 @@ impl Queue {
         let Some(key) = key(trigger) else {
             return (!self.others.push(trigger)).then(|| Arc::clone(trigger));
         };
+        debug_assert!(
+            number > self.member_events.last_key_value().map_or(0, |(last, _)| *last),
+            "the numbers of member events rise, and 0 stands for a running one"
+        );
         // Only the last state of a key or an instance matters. It keeps its place, or a busy one
         // would never run.
         let earlier = self.last.get(&key).filter(|_| !matches!(**trigger, Trigger::Member(_)));
         if let Some(earlier) = earlier {
+            debug_assert!(
+                self.member_events.contains_key(earlier),
+                "the replaced event still waits"
+            );
             self.member_events.insert(*earlier, Arc::clone(trigger));
             return None;
         }
         self.waiting_services += usize::from(matches!(**trigger, Trigger::Service(_)));
         let waiting = self.member_events.len();
+        debug_assert!(
+            waiting <= MAX_MEMBER_EVENTS,
+            "a full queue drops one event for each new one"
+        );
         self.member_events.insert(number, Arc::clone(trigger));
         match self.last.insert(key, number) {
             Some(earlier) if waiting >= LONG_QUEUE => self.member_events.remove(&earlier),
@@ -93,6 +105,10 @@ impl Queue {
         if self.last.get(&key) == Some(&number) {
             self.last.remove(&key);
         }
+        debug_assert!(
+            self.last.len().max(self.waiting_services) <= self.member_events.len(),
+            "only waiting events are indexed and counted"
+        );
         Some(trigger)
     }
 
@@ -138,6 +154,11 @@ impl Queue {
 
     /// Takes the waiting member events with their numbers.
     pub(super) fn take_member_events(&mut self) -> BTreeMap<u64, Arc<Trigger>> {
+        debug_assert_eq!(
+            self.waiting_services,
+            self.member_events.values().filter(|it| matches!(***it, Trigger::Service(_))).count(),
+            "the count of waiting changes of instances is exact"
+        );
         self.last.clear();
         self.waiting_services = 0;
         std::mem::take(&mut self.member_events)

@@ -47,6 +47,11 @@ impl Reaps {
             self.departures.insert(name.clone(), change.clone());
             self.schedule.set(name.clone(), Instant::now() + rest);
         }
+        debug_assert_eq!(
+            self.schedule.len(),
+            self.departures.len(),
+            "each departure has one timer"
+        );
         has_room
     }
 
@@ -54,6 +59,11 @@ impl Reaps {
     pub(super) fn take(&mut self, name: &str) -> Option<MemberChange> {
         let departure = self.departures.remove(name)?;
         self.schedule.cancel(&departure.body.name);
+        debug_assert_eq!(
+            self.schedule.len(),
+            self.departures.len(),
+            "a timer ends with its departure"
+        );
         Some(departure)
     }
 

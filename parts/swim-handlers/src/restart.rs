@@ -120,6 +120,10 @@ impl KnownMembers {
             return;
         }
         for name in std::mem::take(&mut self.gone) {
+            debug_assert!(
+                self.members.contains_key(&name),
+                "a member stays until its event is handled"
+            );
             self.members.remove(&name);
             self.file.iter().for_each(BackgroundFile::mark_outdated);
         }
@@ -129,6 +133,10 @@ impl KnownMembers {
     pub(super) async fn departures(&mut self, node: &Node) -> Vec<Trigger> {
         let mut states = Vec::new();
         for name in self.former.iter().flatten() {
+            debug_assert!(
+                self.members.contains_key(name) && !self.gone.contains(name),
+                "a former member is known, and has had no event since the start"
+            );
             // If the node has stopped, the next start compares again.
             let Ok(state) = state_of(node, name).await else { return Vec::new() };
             states.push(state);

@@ -94,6 +94,7 @@ impl Retries {
         }
         self.items.remove(&name);
         self.failing -= usize::from(was_failing);
+        debug_assert!(self.failing <= self.items.len(), "only known items count as failing");
         if has_failed { Sequel::Missed } else { sequel }
     }
 
@@ -116,6 +117,7 @@ impl Retries {
         }
         let name = self.schedule.pop_due()?;
         let latest = Arc::clone(&self.items.get(&name)?.latest);
+        debug_assert!(!self.under_way.contains(&name), "a retry waits or is under way, never both");
         self.under_way.insert(name);
         Some(latest)
     }
@@ -127,6 +129,11 @@ impl Retries {
 
     /// Returns the removals whose commands run, or will run again.
     pub(super) fn removals(&self) -> impl Iterator<Item = &Arc<Trigger>> {
+        debug_assert_eq!(
+            self.failing,
+            self.items.values().filter(|it| it.pause.is_some()).count(),
+            "the failing items are those with a pause"
+        );
         self.items.values().map(|it| &it.latest).filter(|it| it.is_removal())
     }
 

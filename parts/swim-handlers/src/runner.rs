@@ -30,6 +30,7 @@ pub(super) struct Runner {
 impl Runner {
     /// Queues an event, whose `number` is above all earlier ones.
     pub(super) fn push(&mut self, number: u64, trigger: &Arc<Trigger>) {
+        debug_assert!(self.handler.matches(trigger), "a handler gets only events of its filters");
         if let Some(dropped) = self.queue.push(number, trigger)
             && !self.retries.postpone(&dropped)
         {

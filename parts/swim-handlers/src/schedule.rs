@@ -23,12 +23,17 @@ impl<K: Ord + Clone> Schedule<K> {
         self.cancel(&key);
         self.times.insert(key.clone(), due);
         self.order.insert((due, key));
+        debug_assert_eq!(self.order.len(), self.times.len(), "each key has one timer");
     }
 
     pub(super) fn cancel(&mut self, key: &K) {
         if let Some((key, due)) = self.times.remove_entry(key) {
             self.order.remove(&(due, key));
         }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.times.len()
     }
 
     pub(super) fn next_due(&self) -> Option<Instant> {
@@ -40,6 +45,7 @@ impl<K: Ord + Clone> Schedule<K> {
         self.next_due().filter(|due| *due <= Instant::now())?;
         let (_, key) = self.order.pop_first()?;
         self.times.remove(&key);
+        debug_assert_eq!(self.order.len(), self.times.len(), "each key has one timer");
         Some(key)
     }
 }

@@ -140,6 +140,10 @@ impl Stderr {
                     self.log_line();
                 }
             }
+            debug_assert!(
+                self.line.len() <= if self.is_cut { 0 } else { MAX_LINE },
+                "no output beyond the limit of a line stays in memory"
+            );
             self.is_cut &= ended.is_none();
         }
     }

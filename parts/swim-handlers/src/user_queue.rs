@@ -53,6 +53,10 @@ impl UserQueue {
     pub(super) fn pop(&mut self) -> Option<Arc<Trigger>> {
         let next = std::iter::from_fn(|| self.waiting.pop_front()).find(|it| !it.is_expired())?;
         self.bytes -= size(&next);
+        debug_assert!(
+            !self.waiting.is_empty() || self.bytes == 0,
+            "an empty queue counts no bytes"
+        );
         Some(next)
     }
 
@@ -63,8 +67,14 @@ impl UserQueue {
     /// Takes the user events, and leaves the queries.
     pub(super) fn take_events(&mut self) -> Self {
         let Self { waiting, bytes } = std::mem::take(self);
-        let (queries, events) = waiting.into_iter().partition(|it| it.query().is_some());
+        let (queries, events): (_, VecDeque<_>) =
+            waiting.into_iter().partition(|it| it.query().is_some());
         self.waiting = queries;
+        debug_assert_eq!(
+            bytes,
+            events.iter().map(|it| size(it)).sum::<usize>(),
+            "the bytes of a queue are the sum of its user events"
+        );
         Self { waiting: events, bytes }
     }
 

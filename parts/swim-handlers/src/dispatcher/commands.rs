@@ -80,6 +80,15 @@ impl Dispatcher {
                 });
             }
         }
+        debug_assert!(
+            self.runners
+                .iter()
+                .filter(|it| is_shared(&it.handler) && it.queue.turn() == Some(0))
+                .count()
+                + self.removed.iter().filter(|it| it.input == Input::Serf).count()
+                <= 1,
+            "Serf's ordered scripts run one member event at a time, also across a reload"
+        );
     }
 
     pub(super) fn finish(&mut self, ended: Option<Ended>) {

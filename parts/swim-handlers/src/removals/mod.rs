@@ -134,12 +134,25 @@ impl KnownItems {
         let (retried, handled) = std::mem::take(&mut self.gone).into_iter().partition(is_retried);
         self.gone = retried;
         for name in handled {
+            debug_assert!(
+                self.items.contains_key(&name),
+                "an item stays until its removal is handled"
+            );
+            debug_assert!(
+                self.former.as_ref().is_none_or(|it| !it.contains(&name)),
+                "an item with an event since the start is no former item"
+            );
             self.bytes -= self.items.remove(&name).map_or(0, |it| it.size());
             self.mark_outdated();
         }
     }
 
     fn contents(&self) -> Contents {
+        debug_assert_eq!(
+            self.bytes,
+            self.items.values().map(|it| it.size()).sum::<usize>(),
+            "the counted bytes are the sum of the items"
+        );
         let items = Vec::from_iter(self.items.values().cloned());
         Box::new(|| {
             let mut bytes = Vec::new();
