@@ -44,13 +44,25 @@ impl Placement {
             let winner = match &*current {
                 Some((cost, owner)) if !removed.contains(owner) => {
                     match owner_with_cost(&added, &key) {
-                        Some(rival) if rival < (*cost, owner.name()) => Some(rival),
+                        Some(rival) if rival < (*cost, owner.name()) => {
+                            debug_assert_eq!(
+                                Some(rival),
+                                owner_with_cost(&ring, &key),
+                                "the winner among the changed members wins in the whole ring"
+                            );
+                            Some(rival)
+                        }
                         _ => continue,
                     }
                 }
                 _ => owner_with_cost(&ring, &key),
             };
             let next = winner.and_then(|(cost, name)| Some((cost, process(name)?)));
+            debug_assert_eq!(
+                next.is_none(),
+                weights.is_empty(),
+                "only an empty ring leaves a shard without an owner"
+            );
             let before = std::mem::replace(current, next).map(|(_, owner)| owner);
             if before.as_ref() != current.as_ref().map(|(_, owner)| owner) {
                 moves.insert(id, before);

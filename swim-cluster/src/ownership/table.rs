@@ -105,6 +105,7 @@ impl Table {
         if self.doubt.as_ref() == Some(&lost) {
             return false;
         }
+        debug_assert!(!self.has_stopped(), "a stop is final");
         self.slots.iter().for_each(|slot| slot.end_tenure(lost.clone()));
         self.doubt = Some(lost);
         true
@@ -126,6 +127,10 @@ impl Table {
             if owner.is_none_or(|it| it.name() != local) {
                 slot.end_tenure(Lost::Moved(owner.cloned()));
             } else if !slot.is_owned() {
+                debug_assert!(
+                    !slot.taken.as_deref().is_some_and(Tenure::is_running),
+                    "a shard has at most one running tenure"
+                );
                 // After a start or a doubt, this is the member that has stood in for this node.
                 let stand_in = || members.views().get(others.owner(id.to_be_bytes())?);
                 let previous = before.or_else(|| stand_in().map(Owner::of));
@@ -134,6 +139,13 @@ impl Table {
                 self.offers.insert(id);
             }
         }
+        debug_assert!(
+            !has_moves
+                || (0..).zip(&self.slots).all(|(id, slot)| {
+                    slot.is_owned() == self.placement.owner(id).is_some_and(|it| it.name() == local)
+                }),
+            "this node owns exactly the shards that the ring gives it"
+        );
         has_moves
     }
 
@@ -179,6 +191,10 @@ impl Table {
         while let Some(id) = self.offers.pop_first() {
             let slot = &mut self.slots[id as usize];
             if slot.taken.is_none() && (slot.is_owned() || slot.has_unsent_data) {
+                debug_assert!(
+                    self.doubt.is_none() || !slot.is_owned(),
+                    "a node in doubt owns nothing"
+                );
                 slot.has_unsent_data = false;
                 slot.taken = slot.latest.clone();
                 return slot.taken.clone().map(|tenure| (id, tenure));
@@ -188,16 +204,22 @@ impl Table {
     }
 
     pub(super) fn release(&mut self, id: u32) {
+        debug_assert!(self.slots[id as usize].taken.is_some(), "only a taken shard is released");
         self.slots[id as usize].taken = None;
     }
 
     /// Returns where the data of a lost shard must go. `None` while it has no owner.
     pub(super) fn next_handover(&mut self, id: u32) -> Option<Handover> {
+        debug_assert!(!self.is_held(id), "a shard is held or being handed over, never both");
         let slot = &mut self.slots[id as usize];
         if slot.is_owned() {
             slot.has_unsent_data = true;
             return Some(Handover::CameBack);
         }
+        debug_assert!(
+            self.owner(id).is_none_or(|it| it.name() != self.view.cluster().views().local().name()),
+            "a node hands no shard over to itself"
+        );
         self.owner(id).cloned().map(Handover::To)
     }
 }
