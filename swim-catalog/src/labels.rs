@@ -23,6 +23,10 @@ impl Labels {
         tags.dedup();
         let mut bytes = Vec::new();
         for word in [service].into_iter().chain(tags.iter().map(String::as_str)) {
+            debug_assert!(
+                !word.as_bytes().contains(&END),
+                "names and tags are validated before they are packed"
+            );
             bytes.extend_from_slice(word.as_bytes());
             bytes.push(END);
         }

@@ -96,6 +96,12 @@ pub(crate) fn encode(service: &Service, status: Status, reason: &Reason) -> Vec<
     };
     let mut value = serde_json::to_vec(&record).expect("all keys are text");
     value.resize(value.len() + Status::Maintenance.as_str().len() - status.as_str().len(), b' ');
+    debug_assert!(
+        status == Status::Passing
+            || reason.size() > 0
+            || value.len() == encode_plain(service).len(),
+        "a value without a reason has the same length for each status"
+    );
     value
 }
 

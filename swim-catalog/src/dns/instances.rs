@@ -88,6 +88,7 @@ impl Records<'_> {
         ranked.truncate(most);
         ranked.shuffle(self.random);
         for ip in ranked {
+            debug_assert!(size <= reply.room(), "each chosen address fits");
             reply.add_address(Section::Answer, &QUESTION, *ip);
         }
         is_complete
@@ -135,6 +136,10 @@ impl Records<'_> {
             data.clear();
             data.extend_from_slice(numbers.as_flattened());
             data.extend_from_slice(name);
+            debug_assert!(
+                QUESTION.len() + RECORD + data.len() <= reply.room(),
+                "each chosen SRV record fits"
+            );
             reply.add(Section::Answer, &QUESTION, RecordType::SRV, &data);
             *offset = reply.len() - name.len();
         }

@@ -34,6 +34,7 @@ const MAX_QUESTION: u16 = 1_232;
 
 /// Returns the name that stands at this byte of the message, in compressed form.
 pub(super) const fn pointer(offset: usize) -> [u8; 2] {
+    debug_assert!(offset < POINTER_RANGE, "a pointer has 14 bits");
     (0xc000 | offset as u16).to_be_bytes()
 }
 
@@ -138,6 +139,10 @@ impl Reply {
     /// Marks a reply without records as [stale](STALE), with a text that `dig` shows. Up to 200
     /// bytes fit beside any question.
     pub(super) fn explain_stale(&mut self, text: &str) {
+        debug_assert!(
+            !self.has_answers() && text.len() <= 200,
+            "an explanation fits into any reply"
+        );
         if let Some(options) = &mut self.options {
             let length = (2 + text.len() as u16).to_be_bytes();
             *options = [&STALE[..2], &length, &STALE[4..], text.as_bytes()].concat().into();
@@ -170,6 +175,10 @@ impl Reply {
     }
 
     fn count(&mut self, section: Section) {
+        debug_assert!(
+            self.bytes[section as usize + 2..HEADER].iter().all(|byte| *byte == 0),
+            "the sections are written in their order"
+        );
         let count = (self.count_of(section) + 1).to_be_bytes();
         self.bytes[section as usize..][..2].copy_from_slice(&count);
     }

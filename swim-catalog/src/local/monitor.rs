@@ -275,6 +275,7 @@ impl Monitor {
 
     /// Counts a report to a TTL check, and returns it with the status after the thresholds.
     pub(crate) fn report(&self, user: User, status: Status, output: &str) -> Option<Report> {
+        debug_assert!(self.plan.ttl().is_some(), "only a TTL check gets reports");
         // The report to a stopped check would never expire.
         self.running.get()?;
         if let User::Other(id) = user {

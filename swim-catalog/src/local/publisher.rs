@@ -88,6 +88,10 @@ impl Publisher {
                 _ => put_without_reason(&mut batch, id, update.as_ref()),
             }
         }
+        debug_assert!(
+            explained.values().map(|it| it.reason.size()).sum::<usize>() <= REASON_BYTES,
+            "the reasons stay within their share of the keys"
+        );
         (batch, explained)
     }
 

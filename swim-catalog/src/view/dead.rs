@@ -54,6 +54,10 @@ impl Dead {
             self.drop_restored(name);
             self.follow_keys(name, &Copies::default());
             self.hosts.remove(name);
+            debug_assert!(
+                !self.hosts.is_empty() || self.list.is_empty(),
+                "only dead members have instances in this list"
+            );
         } else if member.is_some() {
             self.drop_restored(name);
         }
@@ -127,6 +131,11 @@ impl Dead {
             }
             self.before_death_of.insert(member.to_owned(), listings);
         }
+        debug_assert_eq!(
+            self.before_death.is_empty(),
+            self.before_death_of.is_empty(),
+            "both forms of the last known instances agree"
+        );
     }
 
     fn drop_restored(&mut self, member: &str) {

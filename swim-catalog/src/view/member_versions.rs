@@ -26,6 +26,7 @@ impl MemberVersions {
     }
 
     pub(super) fn set(&mut self, name: &str, is_listed: bool, version: u64) {
+        debug_assert!(version >= self.get(name), "the version of a member never falls");
         // These are one key, unless the name has capitals or looks like an ID.
         for key in [key_of(name), fnv1a(name)] {
             if is_listed {

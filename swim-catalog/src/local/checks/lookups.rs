@@ -81,6 +81,7 @@ impl Name {
     }
 
     fn finish(&self, found: Found, was_slow: bool) {
+        debug_assert_eq!(self.0.borrow().phase, Phase::Running, "a name has one lookup at a time");
         self.0.send_replace(State { phase: Phase::Idle, last: Some(found), was_slow });
     }
 }
@@ -171,6 +172,7 @@ async fn look_up_later(
         thread = threads.acquire_owned().await.ok()?;
     }
     let name = name.upgrade()?;
+    debug_assert!(name.is_queued(), "no other lookup of a name starts while one is queued");
     name.0.send_modify(|state| state.phase = Phase::Running);
     look_up(name, host, system, thread).await;
     Some(())

@@ -167,6 +167,10 @@ impl Group {
     /// run, so its descriptors count as free.
     fn interrupt(&mut self) -> bool {
         let Some((_, place)) = self.overdue.pop_first() else { return false };
+        debug_assert!(
+            self.running.contains_key(&place),
+            "an overdue run still holds its descriptors"
+        );
         if let Some(claim) = self.release(place) {
             claim.signal.notify_one();
         }
@@ -176,6 +180,11 @@ impl Group {
     fn release(&mut self, place: Place) -> Option<Claim> {
         let claim = self.running.remove(&place)?;
         self.used -= claim.descriptors;
+        debug_assert_eq!(
+            self.used == 0,
+            self.running.is_empty(),
+            "only running checks hold descriptors"
+        );
         Some(claim)
     }
 }

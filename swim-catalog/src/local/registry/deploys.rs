@@ -4,7 +4,9 @@ use swim_cluster::internal::lock;
 use swim_cluster::kv::KvError;
 
 use super::Registry;
-use crate::published_mark::PublishedMark;
+use crate::local::running::Running;
+use crate::local::storage::Marks;
+use crate::published_mark::{DEPLOY_RUNS, PublishedMark};
 
 impl Registry {
     /// Sets or ends the mark on all present and future instances of a service.
@@ -28,9 +30,34 @@ impl Registry {
             });
             marked.collect()
         };
+        debug_assert!(
+            lock(&self.running).values().all(|it| self.has_mark_of_its_service(it)),
+            "each instance has the mark of its service"
+        );
         self.outdated.removals.notify_one();
         let updates = self.updates(Some(ids));
         if updates.is_empty() { Ok(()) } else { publisher.write(&updates).await }
+    }
+
+    pub(crate) fn has_mark(&self, service: &str) -> bool {
+        lock(&self.marks).contains_key(service)
+    }
+
+    /// Returns true if each mark is stored, and has the stored reason unless its deploy runs. A
+    /// stop of the node can interrupt the restore, so a stored mark may be missing here.
+    pub(crate) fn has_only_stored_marks(&self, stored: &Marks) -> bool {
+        lock(&self.marks).iter().all(|(service, reason)| {
+            stored.get(service).is_some_and(|it| *reason == it.reason || reason == DEPLOY_RUNS)
+        })
+    }
+
+    /// An edited file can name a service with capitals. Such a mark reaches only the instances that
+    /// run when it is restored, so any mark is accepted then.
+    pub(super) fn has_mark_of_its_service(&self, instance: &Running) -> bool {
+        let marks = lock(&self.marks);
+        let has_capitals = |name: &String| name.bytes().any(|byte| byte.is_ascii_uppercase());
+        instance.mark.as_ref() == marks.get(&instance.service.name.to_ascii_lowercase())
+            || marks.keys().any(|name| instance.is_of(name) && has_capitals(name))
     }
 
     /// Publishes the mark of a service as a key of its own, or removes that key.

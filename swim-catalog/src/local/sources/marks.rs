@@ -15,6 +15,10 @@ impl Sources {
     }
 
     pub(crate) fn release_from_deploy(&self, service: &str) {
+        debug_assert!(
+            lock(&self.lists).deploying.contains(service),
+            "only a reserved service is released"
+        );
         lock(&self.lists).deploying.remove(service);
     }
 
@@ -38,16 +42,26 @@ impl Sources {
     ) -> Result<(), CatalogError> {
         let published = {
             let _applying = self.applying.lock().await;
+            debug_assert!(
+                lock(&self.lists).unread.is_none(),
+                "no deploy begins before the files are read"
+            );
             let shown = mark.as_ref().map(|it| it.to_published(is_running));
             let reason = shown.as_ref().map(|it| it.reason.clone());
             let published = self.registry.set_mark(&service, reason).await;
             self.registry.publish_mark(&service, shown).await;
+            debug_assert_eq!(
+                self.registry.has_mark(&service),
+                mark.is_some(),
+                "a mark applies even if it cannot be published"
+            );
             // The node may have stopped, and the next start must still know how the step has ended.
             let marks = &mut lock(&self.lists).stored.marks;
             match mark {
                 Some(mark) => marks.insert(service, mark),
                 None => marks.remove(&service),
             };
+            debug_assert!(self.registry.has_only_stored_marks(marks), "the copies of a mark agree");
             published
         };
         self.save().await.map_err(CatalogError::NotStored)?;
@@ -68,6 +82,10 @@ impl Sources {
         };
         self.registry.set_mark(&service, None).await?;
         self.registry.publish_mark(&service, None).await;
+        debug_assert!(
+            self.registry.has_only_stored_marks(&lock(&self.lists).stored.marks),
+            "the copies of a mark end together"
+        );
         Ok(true)
     }
 }
