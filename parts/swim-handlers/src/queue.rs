@@ -41,7 +41,8 @@ fn key(trigger: &Trigger) -> Option<(String, String)> {
         Trigger::Member(change) => Some((change.body.name.clone(), change.kind.to_owned())),
         Trigger::Key(it) => Some((it.member.clone(), format!("kv:{}", it.key))),
         Trigger::Service(it) => {
-            Some((it.member.clone(), format!("service:{}/{}", it.service, it.id)))
+            // A name can have a slash, but no space.
+            Some((it.member.clone(), format!("service:{} {}", it.service, it.id)))
         }
         _ => None,
     }
@@ -170,6 +171,7 @@ mod tests {
     use swim_cluster::MemberState::{self, Alive, Dead, Left};
 
     use super::*;
+    use crate::trigger::ServiceChange;
 
     fn event(member: u64, state: MemberState) -> Arc<Trigger> {
         let address = ([127, 0, 0, 1], 1).into();
@@ -194,6 +196,18 @@ mod tests {
             (0..1_000).map(|at| event(at / 2, [Alive, Left][at as usize % 2])).collect();
         assert!((1..).zip(&events).all(|(number, event)| queue.push(number, event).is_none()));
         assert_eq!(drain(&mut queue), events.iter().filter_map(|it| key(it)).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn instances_with_slashes_keep_their_events() {
+        let mut queue = Queue::default();
+        for (number, service, id) in [(1, "a/b", "c"), (2, "a", "b/c")] {
+            let (service, id) = (service.to_owned(), id.to_owned());
+            let (member, address, json) = Default::default();
+            let change = ServiceChange { service, id, member, address, status: "passing", json };
+            queue.push(number, &Arc::new(Trigger::Service(Box::new(change))));
+        }
+        assert_eq!(drain(&mut queue).len(), 2);
     }
 
     #[test]
