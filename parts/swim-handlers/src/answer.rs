@@ -37,10 +37,15 @@ impl Answer {
         self.may_be_empty
     }
 
+    /// Returns true if the answer waits for a handler that does or does not name the query.
+    pub(crate) fn is_decided_by(&self, names_query: bool) -> bool {
+        names_query || !self.is_named
+    }
+
     /// Notes that a handler has succeeded. Returns the answer, if it is due.
     pub(crate) fn add(&self, names_query: bool, output: Vec<u8>) -> Option<Vec<u8>> {
         let mut state = lock(&self.state);
-        let decides = names_query || !self.is_named;
+        let decides = self.is_decided_by(names_query);
         state.undecided -= usize::from(decides);
         if !output.is_empty() {
             let first = if decides { &mut state.deciding_output } else { &mut state.other_output };

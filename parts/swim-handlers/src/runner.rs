@@ -27,6 +27,12 @@ pub(super) struct Runner {
     pub(super) services: Option<mpsc::Receiver<ServiceChange>>,
 }
 
+/// Returns true if the trigger is a query whose answer waits for this handler.
+fn decides(handler: &Handler, trigger: &Trigger) -> bool {
+    let Trigger::Query(query, Some(answer)) = trigger else { return false };
+    answer.is_decided_by(handler.names_query(query.name()))
+}
+
 impl Runner {
     /// Queues an event, whose `number` is above all earlier ones.
     pub(super) fn push(&mut self, number: u64, trigger: &Arc<Trigger>) {
@@ -40,8 +46,9 @@ impl Runner {
     }
 
     /// Takes over the waiting events of a removed runner. Returns the number of those that this
-    /// handler does not match.
-    pub(super) fn take_over(&mut self, queue: &mut Queue) -> u64 {
+    /// handler does not match, or in whose answer it would have another part.
+    pub(super) fn take_over(&mut self, removed: &mut Self) -> u64 {
+        let Self { queue, handler: former, .. } = removed;
         // A new handler gets the keys and instances that exist anyway, in their latest state.
         let member_events = queue.take_member_events().into_iter();
         let member_events =
@@ -49,7 +56,9 @@ impl Runner {
         let others = queue.others.take_all().into_iter().map(|it| (0, it));
         let mut unmatched = 0;
         for (number, trigger) in member_events.chain(others) {
-            if self.handler.matches(&trigger) {
+            // An answer has counted its deciding handlers when the query arrived.
+            let has_same_part = decides(&self.handler, &trigger) == decides(former, &trigger);
+            if self.handler.matches(&trigger) && has_same_part {
                 self.push(number, &trigger);
             } else {
                 unmatched += 1;

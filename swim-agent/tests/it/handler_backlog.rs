@@ -88,6 +88,34 @@ fn edited_handler_takes_over_the_waiting_events() {
 }
 
 #[test]
+fn edited_handler_answers_for_no_other() {
+    let place = directory("backlog-answer");
+    let table = |command: String, filter: &str| {
+        handler_table(&shell_in(&place, &command), &format!("filter = '{filter}'\ntimeout = '1h'"))
+    };
+    let write = |filter| {
+        let naming = table(format!("{}; echo naming", blocked("done")), "query:x");
+        let busy = format!("if [ $SWIM_EVENT = user ]; then {}; fi; echo edited", blocked("done"));
+        file("backlog-answer.toml", &(naming + &table(busy, filter)))
+    };
+    let agent = Agent::start("a", &["--config", &write("user,query")]);
+    let begun = || read(&place.join("begun")).lines().count();
+    send_all(&agent, 0..8);
+    until("eight events run", || begun() == 8);
+    std::thread::scope(|scope| {
+        let query = scope.spawn(|| agent.ok(&["query", "x", "--timeout=10m"]));
+        until("the query runs in one handler, and waits for the other", || begun() == 9);
+        write("user,query:x");
+        agent.ok(&["reload"]);
+        agent.until_log("1 added, 1 removed");
+        fs::write(place.join("go"), "").unwrap();
+        let answer = query.join().unwrap();
+        assert!(answer.contains("naming"), "{answer}");
+    });
+    assert_eq!(agent.get("/v1/info")["counters"]["handler_events_dropped"], 1);
+}
+
+#[test]
 fn waiting_events_run_once_after_a_restart() {
     let place = stopped_with_backlog("backlog-restart");
     let mut agent = start(&place, &blocked("done"));

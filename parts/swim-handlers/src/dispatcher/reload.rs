@@ -91,7 +91,8 @@ impl Dispatcher {
         let new = Vec::from_iter(added.iter().map(|it| Traits::of(&it.handler)));
         for (runner, successor) in removed.iter_mut().zip(successors(&old, &new)) {
             if let Some(index) = successor {
-                runner.missed.add(added[index].take_over(&mut runner.queue));
+                let unmatched = added[index].take_over(runner);
+                runner.missed.add(unmatched);
             }
         }
     }
