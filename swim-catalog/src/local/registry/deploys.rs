@@ -51,13 +51,9 @@ impl Registry {
         })
     }
 
-    /// An edited file can name a service with capitals. Such a mark reaches only the instances that
-    /// run when it is restored, so any mark is accepted then.
     pub(super) fn has_mark_of_its_service(&self, instance: &Running) -> bool {
         let marks = lock(&self.marks);
-        let has_capitals = |name: &String| name.bytes().any(|byte| byte.is_ascii_uppercase());
         instance.mark.as_ref() == marks.get(&instance.service.name.to_ascii_lowercase())
-            || marks.keys().any(|name| instance.is_of(name) && has_capitals(name))
     }
 
     /// Publishes the mark of a service as a key of its own, or removes that key.

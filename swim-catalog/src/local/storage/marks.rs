@@ -61,7 +61,7 @@ pub(super) fn read(top: &Map<String, Value>, maintenance: &mut BTreeMap<String, 
         // Otherwise an operator has ended it after a rollback.
         if is_listed || changing || mark.instances.is_empty() {
             maintenance.retain(|id, reason| !mark.instances.contains(id) || *reason != mark.reason);
-            marks.insert(service, mark);
+            marks.insert(service.to_ascii_lowercase(), mark);
         }
     }
     marks
@@ -87,4 +87,16 @@ pub(super) fn write(top: &mut Map<String, Value>, before: &Marks, after: &Marks)
 /// Returns true if a restart could still find a mark as it was before the last change.
 pub(super) fn is_changing(top: &Map<String, Value>) -> bool {
     entries(top).iter().any(|it| it.changing)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn edited_name_is_read_in_lower_case() {
+        let entry = json!({"service": "Web", "query": "q", "reason": "failed", "instances": []});
+        let top = Map::from_iter([(KEY.to_owned(), json!([entry]))]);
+        assert_eq!(Vec::from_iter(read(&top, &mut BTreeMap::new()).into_keys()), ["web"]);
+    }
 }
