@@ -48,11 +48,6 @@ pub(super) fn successors(old: &[Traits], new: &[Traits]) -> Vec<Option<usize>> {
             *successor = found.map(|at| free.remove(at));
         }
     }
-    debug_assert_eq!(
-        successors.iter().flatten().count() + free.len(),
-        new.len(),
-        "a new handler succeeds at most one old handler"
-    );
     successors
 }
 

@@ -51,7 +51,7 @@ impl Registry {
         })
     }
 
-    pub(super) fn has_mark_of_its_service(&self, instance: &Running) -> bool {
+    fn has_mark_of_its_service(&self, instance: &Running) -> bool {
         let marks = lock(&self.marks);
         instance.mark.as_ref() == marks.get(&instance.service.name.to_ascii_lowercase())
     }
