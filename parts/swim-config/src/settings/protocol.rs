@@ -39,6 +39,10 @@ pub(crate) struct Tunable {
     pub(crate) key: &'static str,
     /// The text for the manual, which a test writes.
     #[cfg(test)]
+    #[cfg_attr(
+        not(feature = "catalog"),
+        expect(dead_code, reason = "that test needs all settings")
+    )]
     pub(crate) help: &'static str,
     pub(crate) form: Form,
     pub(crate) set: Setter,
