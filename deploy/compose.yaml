@@ -9,6 +9,8 @@ x-agent: &agent
   build: {context: .., dockerfile: deploy/Containerfile}
   # Only these containers and their host reach the network. Use a key before you publish a port.
   environment: {SWIM_ALLOW_PLAINTEXT: "true"}
+  # After the leave, a begun command of an event handler may take 30 s.
+  stop_grace_period: 40s
   read_only: true
   cap_drop: [ALL]
 

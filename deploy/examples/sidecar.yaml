@@ -21,6 +21,8 @@ spec:
       # The second label lets the pod pass the chart's NetworkPolicy.
       labels: {app: web, swim-member-of: swim}
     spec:
+      # After the agent's leave, a begun command of an event handler may take 30 s.
+      terminationGracePeriodSeconds: 40
       # Any IDs will do, but the agent needs an fsGroup to read its keyring.
       securityContext:
         runAsNonRoot: true

@@ -5,6 +5,7 @@
 
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The ID of an event or a query: a Lamport time and a random number.
 ///
@@ -23,6 +24,26 @@ pub trait Body: Clone + Debug {
     /// Returns the most bytes that the body takes on the wire, headers included; see
     /// [`wire_size`](crate::wire_size).
     fn wire_len(&self) -> usize;
+
+    /// Returns what the body is for, which decides how late it may be delivered.
+    #[doc(hidden)]
+    fn purpose(&self) -> Purpose {
+        Purpose::Event
+    }
+}
+
+/// What a body is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// A user event.
+    Event,
+    /// A query, which is delivered only while its origin waits for it.
+    Query {
+        /// The longest time for which the origin waits.
+        timeout: Duration,
+    },
+    /// A query that changes the keys. A member that was cut off needs it however late it is.
+    KeyQuery,
 }
 
 /// For simulations and measurements: a body of this length without content.
@@ -43,6 +64,41 @@ pub struct Notice<B> {
     pub after: Arc<[Stamp]>,
     /// The body or its length.
     pub said: Said<B>,
+    /// What the member that passes it on adds.
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub hop: Hop,
+}
+
+/// The part of a [`Notice`] that changes from member to member, and so is not signed.
+///
+/// A codec may leave it out, and decode it as the default. Serde does so.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+#[non_exhaustive]
+pub struct Hop {
+    /// Milliseconds since the origin has sent the event, without the time on the network. A
+    /// receiver needs them to tell a late query from a new one. Releases before 0.13.0 state none.
+    pub age_ms: Option<u32>,
+}
+
+impl Hop {
+    pub(crate) fn with_age(age: Duration) -> Self {
+        Self { age_ms: Some(u32::try_from(age.as_millis()).unwrap_or(u32::MAX)) }
+    }
+
+    pub(crate) fn age(self) -> Option<Duration> {
+        self.age_ms.map(|ms| Duration::from_millis(ms.into()))
+    }
+}
+
+/// How an event has reached this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Arrival {
+    /// The random part of the event ID.
+    pub id: u64,
+    /// Whether gossip has missed this node, so that newer events may follow at once.
+    pub is_late: bool,
+    /// Whether it was sent before this node started.
+    pub is_missed: bool,
 }
 
 /// The body of an event or a query, or only its length.
@@ -59,6 +115,11 @@ pub enum Said<B> {
 impl<B> Notice<B> {
     /// Maximum number of direct predecessors.
     pub const MAX_AFTER: usize = 8;
+
+    /// Returns an event that this node sends now.
+    pub(crate) fn own(stamp: Stamp, after: Arc<[Stamp]>, body: B) -> Self {
+        Self { stamp, after, said: Said::Whole(body), hop: Hop::with_age(Duration::ZERO) }
+    }
 }
 
 impl<B: Body> Notice<B> {
@@ -70,12 +131,21 @@ impl<B: Body> Notice<B> {
         }
     }
 
+    /// Returns the purpose of the body. An event that is only announced counts as a user event.
+    pub(crate) fn purpose(&self) -> Purpose {
+        match &self.said {
+            Said::Whole(body) => body.purpose(),
+            Said::Announced(_) => Purpose::Event,
+        }
+    }
+
     /// Returns the event with the length in place of its body.
     pub(crate) fn announced(&self) -> Self {
         Self {
             stamp: self.stamp,
             after: self.after.clone(),
             said: Said::Announced(self.body_len()),
+            hop: Hop::default(),
         }
     }
 }
@@ -90,6 +160,7 @@ pub struct Recent {
     pub above: u64,
     /// Upper bound of the range, inclusive.
     pub upto: u64,
-    /// Sum of the hashes of the event IDs.
+    /// Sum of the hashes of the event IDs. The answer to a join has an empty range, and here the
+    /// boot epoch of the joining member's former run, or 0.
     pub hash: u64,
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::event_envelope::Body;
+use crate::event_envelope::{Body, Purpose};
 use crate::member::MemberId;
 #[cfg(feature = "serde")]
 use crate::member::deserialize_name;
@@ -56,13 +56,17 @@ pub struct UserQuery {
     /// Number of random relays through which each answer is also sent; more than 8 count as 8. A
     /// member with bad paths adds relays that have recently worked for it.
     pub relays: u8,
-    /// Time for which answers are accepted, in whole milliseconds.
+    /// Time for which answers are accepted, in whole milliseconds. A receiver gets the time that is
+    /// left.
     pub timeout: Duration,
 }
 
 impl UserQuery {
     /// Maximum number of entries in `nodes` and `metadata` together.
     pub const MAX_FILTERS: usize = 1_024;
+    /// Name of the query for key management.
+    #[doc(hidden)]
+    pub const KEYS: &'static str = "swim.keys";
 
     /// Creates a query to all members, with acks, without relays, and with a timeout of five
     /// seconds.
@@ -160,6 +164,14 @@ impl Body for UserNotice {
         match self {
             Self::Event(event) => UserEvent::len_of(&event.origin, &event.name, &event.payload),
             Self::Query(query) => query.wire_len(),
+        }
+    }
+
+    fn purpose(&self) -> Purpose {
+        match self {
+            Self::Event(_) => Purpose::Event,
+            Self::Query(query) if query.name == UserQuery::KEYS => Purpose::KeyQuery,
+            Self::Query(query) => Purpose::Query { timeout: query.timeout },
         }
     }
 }

@@ -114,7 +114,8 @@ pub fn notice<B: Body>(notice: &Notice<B>) -> usize {
         Said::Whole(body) => body.wire_len(),
         Said::Announced(len) => KEY + varint(*len as u64),
     };
-    text(KEY + FIXED64 + uint(stamp.ltime) + after + said)
+    let age = notice.hop.age_ms.map_or(0, |age| KEY + varint(age.into()));
+    text(KEY + FIXED64 + uint(stamp.ltime) + after + said + age)
 }
 
 /// Returns the bytes of a message's two headers: one in the packet, and one for its kind, which has

@@ -75,7 +75,8 @@ pub trait Codec: Send + Sync + 'static {
     /// values.
     ///
     /// The `last_update` of members in a `Sync` is the current time, because peers do not send
-    /// theirs. All other fields arrive as they were sent.
+    /// theirs. The [`Hop`](swim_core::Hop) of an event may arrive as its default. All other fields
+    /// arrive as they were sent.
     ///
     /// [`Decoded`] reports what was skipped in packets of newer versions. Return its default if
     /// your format skips nothing.

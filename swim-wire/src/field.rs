@@ -151,6 +151,7 @@ pub(crate) mod notice {
     pub(crate) const ANNOUNCED: u32 = 5; // uint32
     pub(crate) const EVENT: u32 = 6; // Event
     pub(crate) const QUERY: u32 = 7; // Query
+    pub(crate) const AGE: u32 = 8; // optional uint32
     #[derive(Debug, Clone, Copy)]
     pub(crate) enum Said {
         Announced,

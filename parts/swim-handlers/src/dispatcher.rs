@@ -1,13 +1,15 @@
 //! Waits for the inputs that concern the handlers.
 //!
 //! [`routing`] passes each input to the queues of the handlers, and [`commands`] empties those.
-//! [`reload`] replaces the handlers.
+//! [`reload`] replaces the handlers, [`stored_events`] keeps the journal, and [`stop`] ends it all.
 
 mod commands;
 mod reload;
 mod routing;
+pub(super) mod stop;
+mod stored_events;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -21,25 +23,27 @@ use swim_cluster::{EventItem, EventStream, QueryItem, QueryStream};
 use swim_util::handler_status::HandlerStatus;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, interval, sleep_until};
+use tokio::time::{Instant, interval, sleep_until, timeout};
 use tracing::warn;
 
 use crate::List;
 use crate::command::Surroundings;
 use crate::filter::Input;
+use crate::journal::Journal;
 use crate::missed::MissedEvents;
 use crate::reaps::Reaps;
 use crate::removals::{self, KnownItems};
 use crate::restart::{self, KnownMembers, informed};
 use crate::runner::Runner;
 use crate::stderr::MAX_BACKGROUND;
-use crate::stored_events::{self, Backlog, StoredEvents};
 use crate::subscription::Subscription;
 use crate::trigger::{ServiceChange, Trigger};
-use commands::Ended;
+use commands::{Command, Ended};
 
 /// Pause between two writes of what handlers know.
 const SAVE_INTERVAL: Duration = Duration::from_secs(2);
+/// Longest time after the start for which late events wait for the join and the first keys.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A removed runner whose ordered command still runs. Any newer runner may be a changed form of it,
 /// and so waits for that command. Serf's ordered scripts wait only for other scripts for Serf.
@@ -55,6 +59,8 @@ pub(super) struct Sources {
     pub(super) events: EventStream,
     pub(super) queries: QueryStream,
     pub(super) lists: watch::Receiver<List>,
+    /// Gets a value when all parts of the agent have started.
+    pub(super) started: watch::Receiver<()>,
 }
 
 /// Runs all handlers.
@@ -69,18 +75,24 @@ pub(super) struct Dispatcher {
     reaps: Reaps,
     items: KnownItems,
     /// `None` without a data directory.
-    stored_events: Option<StoredEvents>,
+    journal: Option<Journal>,
+    /// The commands that wait for a write of the journal, with its number.
+    unwritten: VecDeque<(u64, Command)>,
+    /// Whether the node has joined and has the keys, or the time for that is over.
+    has_joined: bool,
     /// `None` while no handler wants keys.
     lasting_keys: Option<LastingKeys>,
     /// The keys as they were last sent to the runners.
     keys: Copies,
     subscriptions: mpsc::UnboundedSender<Subscription>,
     commands: JoinSet<Ended>,
+    running: Vec<Command>,
     /// The last number of a runner or an event.
     last_number: u64,
     /// Becomes true when the stop begins.
     stopping: watch::Sender<bool>,
-    terminate: watch::Sender<bool>,
+    /// These become true when the commands for member events must end, and the others.
+    terminate: [watch::Sender<bool>; 2],
     /// A permit for each pipe that is read for background processes.
     background: Arc<Semaphore>,
 }
@@ -110,7 +122,7 @@ impl Dispatcher {
         };
         let known = KnownMembers::new(file(restart::FILE, Readers::OwnerInPlace));
         let items = KnownItems::new(file(removals::FILE, Readers::Owner));
-        let stored_events = file(stored_events::FILE, Readers::Owner).map(StoredEvents::new);
+        let journal = Journal::new(&surroundings.node, surroundings.data_dir.as_deref());
         let surroundings = Arc::new(surroundings);
         Self {
             lasting_keys: None,
@@ -122,10 +134,13 @@ impl Dispatcher {
             removed: Vec::new(),
             known,
             items,
-            stored_events,
+            journal,
+            unwritten: VecDeque::new(),
+            has_joined: false,
             keys,
             subscriptions,
             commands,
+            running: Vec::new(),
             last_number: 0,
             stopping,
             terminate,
@@ -135,12 +150,15 @@ impl Dispatcher {
 
     /// Runs commands until the node has stopped. Cancel safe.
     pub(super) async fn run(&mut self, sources: &mut Sources) {
-        let Sources { events, queries, lists } = sources;
+        let Sources { events, queries, lists, started } = sources;
         let node = self.surroundings.node.clone();
         let mut former_members = pin!(self.known.read(node.clone()));
         let mut former_items = pin!(self.items.read());
         let mut members_known = pin!(informed(node.clone(), |it| !it.members.awaits_members()));
         let mut fetched = pin!(informed(node.clone(), |it| it.progress.is_settled));
+        let mut views = node.kv().views();
+        let synced = async { drop(views.wait_for(|it| it.progress.is_synced).await) };
+        let mut joined = pin!(timeout(JOIN_TIMEOUT, synced));
         let (mut is_compared, mut is_fetched) = (false, false);
         let mut saves = interval(SAVE_INTERVAL);
         let List { handlers, position } = lists.borrow_and_update().clone();
@@ -148,7 +166,9 @@ impl Dispatcher {
         self.replace(handlers);
         self.announce_self();
         loop {
+            self.drop_refuted_events();
             self.start_commands();
+            self.write_journal();
             let due = self.next_due();
             tokio::select! {
                 // A new list comes first, so that later events go to the new handlers.
@@ -163,13 +183,15 @@ impl Dispatcher {
                     }
                 }
                 Some(ended) = self.commands.join_next() => self.finish(ended.ok()),
-                Some(backlogs) = async { self.stored_events.as_mut()?.take().await } => {
-                    self.restore_events(backlogs);
+                Ok(()) = started.changed() => self.journal.iter_mut().for_each(Journal::open),
+                Some(backlogs) = async { Some(self.journal.as_mut()?.advance(&self.missed).await) } => {
+                    self.restore_events(backlogs.unwrap_or_default());
                 }
+                _ = &mut joined, if !self.has_joined => self.has_joined = true,
                 // Without handlers, no event wakes this thread.
                 item = events.next(), if !self.runners.is_empty() => match item {
                     Some(EventItem::Event(event)) => self.handle_member_event(event),
-                    Some(EventItem::User(event)) => self.dispatch(Trigger::User(event)),
+                    Some(EventItem::User(event)) => self.dispatch_event(event),
                     Some(EventItem::Missed(missed)) => self.count_missed(missed),
                     // Queries for this agent come from the query stream.
                     Some(_) => {}
@@ -217,35 +239,11 @@ impl Dispatcher {
                     self.settle();
                     self.known.save();
                     self.items.save();
-                    self.stored_events.iter().for_each(StoredEvents::repair);
+                    let has_waiting = self.runners.iter().any(|it| it.queue.others.has_events());
+                    self.journal.iter_mut().for_each(|it| it.tick(has_waiting));
                     // A full queue can add retries without the end of a command.
                     self.publish_retries();
                 }
-            }
-        }
-    }
-
-    fn restore_events(&mut self, backlogs: Vec<Backlog>) {
-        let queues = self.runners.iter_mut().map(|it| (&*it.handler, &mut it.queue.others));
-        stored_events::restore(backlogs, queues.collect(), &self.missed);
-    }
-
-    /// Takes the waiting user events, if there is a data directory. Returns a future that
-    /// [stores](StoredEvents::store) them.
-    pub(super) fn store_events<F: Future>(
-        &mut self,
-        events: EventStream,
-        end: F,
-    ) -> impl Future<Output = ()> + use<F> {
-        let storing = self.stored_events.take().map(|file| {
-            let runners = self.runners.iter_mut();
-            let waiting =
-                runners.map(|it| (Arc::clone(&it.handler), it.queue.others.take_events()));
-            file.store(waiting.collect(), events, self.missed.for_handler(), end)
-        });
-        async {
-            if let Some(storing) = storing {
-                storing.await;
             }
         }
     }

@@ -18,6 +18,7 @@ mod deploy;
 mod dispatcher;
 pub mod filter;
 mod input;
+mod journal;
 mod json;
 mod missed;
 mod queue;
@@ -32,7 +33,6 @@ pub mod script;
 pub mod services;
 mod shell;
 pub mod stderr;
-mod stored_events;
 mod subscription;
 mod succession;
 mod trigger;
@@ -48,6 +48,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::{runtime, time};
 
 pub use command::Surroundings;
+use dispatcher::stop::{FINISH_TIME, LONG_FINISH_TIME, Patience};
 use dispatcher::{Dispatcher, Sources};
 use filter::Handler;
 pub use subscription::Subscription;
@@ -55,6 +56,9 @@ pub use trigger::ServiceChange;
 
 /// Time limit for the end of the commands. It is a little longer than the dispatcher takes.
 const STOP_TIMEOUT: Duration = Duration::from_millis(7_200);
+/// The same for a [long stop](Handlers::allow_long_stop).
+pub const LONG_STOP_TIMEOUT: Duration =
+    STOP_TIMEOUT.saturating_sub(FINISH_TIME).saturating_add(LONG_FINISH_TIME);
 /// Time limit for killing the last commands.
 const KILL_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -95,6 +99,8 @@ pub struct Handlers {
     pub lists: watch::Sender<List>,
     /// The counters, and the handlers that wait for a retry.
     pub status: Arc<HandlerStatus>,
+    started: watch::Sender<()>,
+    patience: watch::Sender<Patience>,
     /// The thread starts to end its commands when this is dropped.
     stop: Option<oneshot::Sender<()>>,
     /// The thread kills its commands when this is dropped.
@@ -119,7 +125,11 @@ impl Handlers {
         // Subscribed before the thread runs, so that no event is lost.
         let node = &surroundings.node;
         let (lists, list) = watch::channel(List::new(handlers, node));
-        let mut sources = Sources { events: node.events(), queries: node.queries(), lists: list };
+        let (started, has_started) = watch::channel(());
+        let (events, queries) = (node.events(), node.queries());
+        let mut sources = Sources { events, queries, lists: list, started: has_started };
+        let patience = watch::Sender::new(Patience::Short);
+        let of_thread = patience.clone();
         let mut dispatcher = Dispatcher::new(surroundings, Arc::clone(&status), services);
         let ((stop, stopped), (kill, mut killed)) = (oneshot::channel(), watch::channel(()));
         let (has_commands, commands_ended) = watch::channel(());
@@ -137,7 +147,7 @@ impl Handlers {
             let storing = dispatcher.store_events(sources.events, end.changed());
             let commands = async {
                 tokio::select! {
-                    () = dispatcher.stop() => {}
+                    () = dispatcher.stop(&of_thread) => {}
                     _ = killed.changed() => {}
                 }
                 drop(has_commands);
@@ -151,7 +161,19 @@ impl Handlers {
             runtime.shutdown_background();
             drop(alive);
         })?;
-        Ok(Self { lists, status, stop: Some(stop), kill, commands_ended, ended })
+        Ok(Self { lists, status, started, patience, stop: Some(stop), kill, commands_ended, ended })
+    }
+
+    /// Notes that the start of the agent can no longer fail. Until then, no user event begins, and
+    /// the stored ones stay in their file.
+    pub fn mark_started(&self) {
+        self.started.send_replace(());
+    }
+
+    /// Lets a [stop](Self::stop) wait longer for the commands of user events and queries. Call it if
+    /// the agent leaves.
+    pub fn allow_long_stop(&self) {
+        self.patience.send_replace(Patience::Long);
     }
 
     /// Starts no more commands for new events, and gives the others time to end. Returns a future
@@ -159,9 +181,15 @@ impl Handlers {
     pub fn stop(&mut self) -> [impl Future<Output = ()> + use<>; 2] {
         self.stop = None;
         // The thread may block on a disk that hangs, so there is a time limit.
-        let deadline = time::Instant::now() + STOP_TIMEOUT;
-        [self.commands_ended.clone(), self.ended.clone()].map(|mut ended| async move {
-            let _ = time::timeout_at(deadline, ended.changed()).await;
+        let (begun, patience) = (time::Instant::now(), self.patience.subscribe());
+        [self.commands_ended.clone(), self.ended.clone()].map(|mut ended| {
+            let patience = patience.clone();
+            async move {
+                let _ = time::timeout_at(begun + STOP_TIMEOUT, ended.changed()).await;
+                if *patience.borrow() == Patience::Used {
+                    let _ = time::timeout_at(begun + LONG_STOP_TIMEOUT, ended.changed()).await;
+                }
+            }
         })
     }
 

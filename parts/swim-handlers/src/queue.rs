@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use crate::trigger::Trigger;
-use crate::user_queue::UserQueue;
+use crate::user_queue::{Admitted, UserQueue};
 
 /// Maximum number of commands that run side by side, for each of the two kinds.
 const MAX_COMMANDS: usize = 8;
@@ -124,20 +124,22 @@ impl Queue {
     }
 
     /// Returns the next user event or query, if fewer than `max` of their commands run.
-    pub(super) fn start_other(&mut self, max: usize) -> Option<Arc<Trigger>> {
+    pub(super) fn start_other(&mut self, max: usize, admitted: Admitted) -> Option<Arc<Trigger>> {
         if self.running_others >= max {
             return None;
         }
-        let trigger = self.others.pop()?;
+        let trigger = self.others.pop(admitted)?;
         self.running_others += 1;
         Some(trigger)
     }
 
     /// Notes that a command has ended.
-    pub(super) fn finish(&mut self, is_member_event: bool) {
-        match is_member_event {
-            true => self.running_member_events -= 1,
-            false => self.running_others -= 1,
+    pub(super) fn finish(&mut self, trigger: &Arc<Trigger>) {
+        if trigger.user_event().is_some() {
+            self.running_others -= 1;
+            self.others.finish(trigger);
+        } else {
+            self.running_member_events -= 1;
         }
     }
 
@@ -147,10 +149,6 @@ impl Queue {
             0 => self.member_events.keys().next().copied(),
             _ => Some(0),
         }
-    }
-
-    pub(super) fn running(&self) -> usize {
-        self.running_member_events + self.running_others
     }
 
     /// Takes the waiting member events with their numbers.
@@ -184,7 +182,7 @@ mod tests {
         while let Some(trigger) = queue.start_member_event(1) {
             assert!(queue.start_member_event(1).is_none(), "one runs at a time");
             run.extend(key(&trigger));
-            queue.finish(true);
+            queue.finish(&trigger);
         }
         run
     }

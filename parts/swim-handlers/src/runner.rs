@@ -7,6 +7,7 @@ use tokio::sync::mpsc;
 use tracing::warn;
 
 use crate::filter::Handler;
+use crate::journal::Waiting;
 use crate::missed::MissedEvents;
 use crate::queue::Queue;
 use crate::removals::Name;
@@ -34,15 +35,21 @@ fn decides(handler: &Handler, trigger: &Trigger) -> bool {
 }
 
 impl Runner {
-    /// Queues an event, whose `number` is above all earlier ones.
-    pub(super) fn push(&mut self, number: u64, trigger: &Arc<Trigger>) {
+    pub(super) fn waiting(&self) -> Waiting<'_> {
+        (self.id, &self.handler, &self.queue.others)
+    }
+
+    /// Queues an event, whose `number` is above all earlier ones. Returns false if one was dropped.
+    pub(super) fn push(&mut self, number: u64, trigger: &Arc<Trigger>) -> bool {
         debug_assert!(self.handler.matches(trigger), "a handler gets only events of its filters");
         if let Some(dropped) = self.queue.push(number, trigger)
             && !self.retries.postpone(&dropped)
         {
             self.count_missed("too slow");
             dropped.decline(Decline::Busy);
+            return false;
         }
+        true
     }
 
     /// Takes over the waiting events of a removed runner. Returns the number of those that this

@@ -1,7 +1,13 @@
 //! The user events and queries that wait for one handler, in the order of their arrival.
+//!
+//! Several of them run side by side, but *late* events one at a time. Those were sent apart and
+//! arrive together, so a deploy could overtake its rollback. They step aside into a second queue,
+//! and so do the later events with their names. Other events and queries pass them.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+
+use swim_cluster::UserEvent;
 
 use crate::trigger::Trigger;
 
@@ -12,16 +18,36 @@ const MIN_SIZE: usize = 512;
 /// Length of the queue from which a query is declined. It would probably expire before its turn.
 const LONG_QUEUE: usize = 256;
 
+/// The user events that may begin.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Admitted {
+    /// None, because earlier ones may still come from the journal.
+    NoEvents,
+    /// Those that are not late. The others wait for the join.
+    LiveEvents,
+    AllEvents,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct UserQueue {
     waiting: VecDeque<Arc<Trigger>>,
+    /// The events that have stepped aside. They are older than those in `waiting`.
+    aside: VecDeque<Arc<Trigger>>,
+    /// The number of events with each name in `aside`.
+    names_aside: HashMap<String, usize>,
+    /// The user events whose commands run.
+    running: Vec<Arc<Trigger>>,
     bytes: usize,
+}
+
+fn event_of(trigger: &Trigger) -> Option<&UserEvent> {
+    if let Trigger::User(event) = trigger { Some(event) } else { None }
 }
 
 /// Returns the bytes that a user event counts for. A query counts for none.
 fn size(trigger: &Trigger) -> usize {
-    let Trigger::User(event) = trigger else { return 0 };
-    MIN_SIZE.max(event.name.len() + event.origin.len() + event.payload.len())
+    let size = |it: &UserEvent| MIN_SIZE.max(it.name.len() + it.origin.len() + it.payload.len());
+    event_of(trigger).map_or(0, size)
 }
 
 impl UserQueue {
@@ -49,43 +75,90 @@ impl UserQueue {
         earlier.iter().chain(&later).filter(|it| !self.push(it)).count() as u64
     }
 
-    /// Returns the next one. Drops the queries before it that have expired.
-    pub(super) fn pop(&mut self) -> Option<Arc<Trigger>> {
-        let next = std::iter::from_fn(|| self.waiting.pop_front()).find(|it| !it.is_expired())?;
+    /// Returns the next one that may begin, and drops the queries before it that have expired. Call
+    /// [`finish`](Self::finish) after its command.
+    pub(super) fn pop(&mut self, admitted: Admitted) -> Option<Arc<Trigger>> {
+        let next = loop {
+            if let Some(first) = self.pop_aside(admitted) {
+                break first;
+            }
+            let next = self.waiting.pop_front()?;
+            match event_of(&next) {
+                None if next.is_expired() => {}
+                None => return Some(next),
+                Some(event) if self.may_pass(event, admitted) => break next,
+                Some(event) => {
+                    *self.names_aside.entry(event.name.clone()).or_default() += 1;
+                    self.aside.push_back(next);
+                }
+            }
+        };
         self.bytes -= size(&next);
-        debug_assert!(
-            !self.waiting.is_empty() || self.bytes == 0,
-            "an empty queue counts no bytes"
-        );
+        self.running.push(Arc::clone(&next));
         Some(next)
     }
 
+    fn pop_aside(&mut self, admitted: Admitted) -> Option<Arc<Trigger>> {
+        let first = event_of(self.aside.front()?).filter(|it| self.may_begin(it, admitted))?;
+        match self.names_aside.get_mut(&first.name) {
+            Some(count @ 2..) => *count -= 1,
+            _ => drop(self.names_aside.remove(&first.name)),
+        }
+        self.aside.pop_front()
+    }
+
+    /// Returns true if an event may begin before those that have stepped aside.
+    fn may_pass(&self, event: &UserEvent, admitted: Admitted) -> bool {
+        !event.arrival().is_late
+            && !self.names_aside.contains_key(&event.name)
+            && self.may_begin(event, admitted)
+    }
+
+    fn may_begin(&self, event: &UserEvent, admitted: Admitted) -> bool {
+        let is_late = event.arrival().is_late;
+        let is_in_the_way = |running: &UserEvent| match (running.arrival().is_late, is_late) {
+            (true, true) => true,
+            (false, false) => false,
+            _ => running.name == event.name,
+        };
+        admitted >= if is_late { Admitted::AllEvents } else { Admitted::LiveEvents }
+            && !self.running.iter().filter_map(|it| event_of(it)).any(is_in_the_way)
+    }
+
+    /// Notes that the command for a trigger has ended.
+    pub(super) fn finish(&mut self, trigger: &Arc<Trigger>) {
+        self.running.retain(|it| !Arc::ptr_eq(it, trigger));
+    }
+
+    /// Takes all that wait.
     pub(super) fn take_all(&mut self) -> VecDeque<Arc<Trigger>> {
-        std::mem::take(self).waiting
+        let Self { waiting, mut aside, running, .. } = std::mem::take(self);
+        self.running = running;
+        aside.extend(waiting);
+        aside
     }
 
-    /// Takes the user events, and leaves the queries.
-    pub(super) fn take_events(&mut self) -> Self {
-        let Self { waiting, bytes } = std::mem::take(self);
-        let (queries, events): (_, VecDeque<_>) =
-            waiting.into_iter().partition(|it| it.query().is_some());
-        self.waiting = queries;
-        debug_assert_eq!(
-            bytes,
-            events.iter().map(|it| size(it)).sum::<usize>(),
-            "the bytes of a queue are the sum of its user events"
-        );
-        Self { waiting: events, bytes }
+    /// Takes those that are `wanted`, and leaves the others.
+    pub(super) fn take_if(&mut self, is_wanted: impl Fn(&Trigger) -> bool) -> Vec<Arc<Trigger>> {
+        let (taken, left) = self.take_all().into_iter().partition(|it| is_wanted(it));
+        self.prepend(left);
+        taken
     }
 
-    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = &Arc<Trigger>> {
-        self.waiting.iter()
+    /// Returns the waiting user events.
+    pub(super) fn events(&self) -> impl Iterator<Item = &Arc<Trigger>> {
+        self.aside.iter().chain(&self.waiting).filter(|it| event_of(it).is_some())
+    }
+
+    pub(super) fn has_events(&self) -> bool {
+        self.bytes > 0
     }
 }
 
 #[cfg(test)]
 pub(super) mod tests {
     use serde_json::json;
+    use swim_cluster::swim_core::internal::Arrival;
 
     use super::*;
 
@@ -96,12 +169,44 @@ pub(super) mod tests {
         Arc::new(Trigger::User(serde_json::from_value(event).unwrap()))
     }
 
+    /// Returns an event whose ID and payload are `id`.
+    pub(crate) fn numbered(id: u8, name: &str, is_late: bool) -> Arc<Trigger> {
+        let mut event = event(&[id]).user_event().unwrap().clone();
+        event.name = name.to_owned();
+        event.set_arrival(Arrival { id: id.into(), is_late, is_missed: false });
+        Arc::new(Trigger::User(event))
+    }
+
+    /// Returns the IDs of the events that begin together, while each round of them ends together.
+    fn rounds(events: &[(&str, bool)], admitted: Admitted) -> Vec<Vec<u64>> {
+        let mut queue = UserQueue::default();
+        for (id, (name, is_late)) in (1..).zip(events) {
+            queue.push(&numbered(id, name, *is_late));
+        }
+        let next_round = || {
+            let round = Vec::from_iter(std::iter::from_fn(|| queue.pop(admitted)));
+            round.iter().for_each(|it| queue.finish(it));
+            let ids = round.iter().map(|it| event_of(it).unwrap().arrival().id);
+            Some(Vec::from_iter(ids)).filter(|it| !it.is_empty())
+        };
+        std::iter::from_fn(next_round).collect()
+    }
+
+    #[test]
+    fn late_events_run_one_by_one() {
+        let events =
+            [("a", false), ("a", true), ("b", true), ("a", false), ("a", false), ("c", false)];
+        assert_eq!(rounds(&events, Admitted::AllEvents), [vec![1, 6], vec![2], vec![3, 4, 5]]);
+        assert_eq!(rounds(&events, Admitted::LiveEvents), [[1, 6]]);
+        assert!(rounds(&events, Admitted::NoEvents).is_empty());
+    }
+
     #[test]
     fn sixteen_mebibytes_of_events_wait() {
         for (bytes, count) in [(0, 32_768), (65_534, 256)] {
             let (mut queue, event) = (UserQueue::default(), event(&vec![0; bytes]));
             assert!((0..count).all(|_| queue.push(&event)) && !queue.push(&event));
-            queue.pop();
+            queue.pop(Admitted::AllEvents);
             assert!(queue.push(&event) && !queue.push(&event));
         }
     }
@@ -111,6 +216,6 @@ pub(super) mod tests {
         let (mut queue, earlier, later) = (UserQueue::default(), event(b"1"), event(b"2"));
         while queue.push(&later) {}
         assert_eq!(queue.prepend(vec![Arc::clone(&earlier)]), 1);
-        assert!(Arc::ptr_eq(&queue.pop().unwrap(), &earlier));
+        assert!(Arc::ptr_eq(&queue.pop(Admitted::AllEvents).unwrap(), &earlier));
     }
 }

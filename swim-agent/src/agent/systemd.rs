@@ -103,6 +103,11 @@ pub(crate) fn report_stop() {
     notify(&[("STOPPING", "1"), ("STATUS", "leaving the cluster")]);
 }
 
+/// Asks for this much time to stop, also if the unit's `TimeoutStopSec` is shorter.
+pub(crate) fn extend_stop(time: Duration) {
+    notify(&[("EXTEND_TIMEOUT_USEC", &time.as_micros().to_string())]);
+}
+
 #[cfg(target_os = "linux")]
 fn watchdog_limit() -> Option<Duration> {
     sd_notify::watchdog_enabled().filter(|limit| !limit.is_zero())

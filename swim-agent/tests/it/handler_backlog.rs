@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use rustix::process::Signal;
 
 use crate::common::{
-    Agent, assert_fails, directory, file, free_port, handler, handler_table, read, shell_in,
+    Agent, assert_fails, directory, file, free_port, handler, handler_table, read, run, shell_in,
     shell_until, until,
 };
 
@@ -126,6 +126,83 @@ fn waiting_events_run_once_after_a_restart() {
     send_all(&agent, 20..21);
     until("a new event has run", || sorted(&place.join("done")).contains(&20));
     assert_eq!(sorted(&place.join("begun")), Vec::from_iter(0..21));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn kill_keeps_waiting_events_and_names_others() {
+    let place = directory("backlog-kill");
+    let mut agent = start(&place, &blocked("done"));
+    send_all(&agent, 0..20);
+    let journal = || read(&place.join("data/handlers.journal.jsonl"));
+    until("eight commands run", || sorted(&place.join("begun")).len() == 8);
+    until("the last one is stored", || journal().contains(r#""payload_base64":"MTk=""#));
+    agent.process.kill();
+    fs::write(place.join("go"), "").unwrap();
+    let agent = start(&place, &blocked("done"));
+    until("all have begun", || sorted(&place.join("begun")).len() >= 20);
+    assert_eq!(sorted(&place.join("begun")), Vec::from_iter(0..20));
+    until("the log names eight", || agent.process.stderr().matches("not repeated").count() == 8);
+    until("the journal is empty", || journal().is_empty());
+}
+
+/// Starts `b` with a handler that takes longer for lower jobs, and logs each at its end.
+fn receiver(place: &Path, seed: &Agent) -> Agent {
+    let data = format!("--data-dir={}", place.join("data").display());
+    let slow = handler("user", place, "job=$(cat); sleep 0.$((9 - job)); echo $job >> done");
+    let agent = Agent::start("b", &[&data, &slow, &format!("--join={}", seed.gossip)]);
+    agent.until_states("a:alive b:alive");
+    agent
+}
+
+fn stop(mut agent: Agent) {
+    agent.process.signal(Signal::TERM);
+    assert!(agent.process.wait().success());
+}
+
+#[test]
+fn missed_events_run_in_their_order() {
+    let (place, seed) = (directory("backlog-missed"), Agent::start("a", &[]));
+    stop(receiver(&place, &seed));
+    send_all(&seed, 5..9);
+    let _agent = receiver(&place, &seed);
+    send_all(&seed, 9..10);
+    until("all have run", || sorted(&place.join("done")).len() == 5);
+    assert_eq!(read(&place.join("done")), "5\n6\n7\n8\n9\n");
+}
+
+#[test]
+fn restored_backup_repeats_no_event() {
+    let (place, seed) = (directory("backlog-backup"), Agent::start("a", &[]));
+    let mut agent = receiver(&place, &seed);
+    let (data, backup) = (place.join("data"), place.join("backup"));
+    send_all(&seed, 7..8);
+    until("the first has run", || read(&place.join("done")) == "7\n");
+    fs::create_dir(&backup).unwrap();
+    for name in ["state", "events.state"] {
+        fs::copy(data.join(name), backup.join(name)).unwrap();
+    }
+    send_all(&seed, 8..9);
+    until("the second has run", || read(&place.join("done")) == "7\n8\n");
+    agent.process.kill();
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(backup, data).unwrap();
+    let agent = receiver(&place, &seed);
+    agent.until_log("its data directory is a copy");
+    send_all(&seed, 9..10);
+    until("a new one has run", || sorted(&place.join("done")).contains(&9));
+    assert_eq!(read(&place.join("done")), "7\n8\n9\n");
+}
+
+#[test]
+fn failed_start_keeps_the_waiting_events() {
+    let place = stopped_with_backlog("backlog-failed-start");
+    let taken = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    let data = format!("--data-dir={}", place.join("data").display());
+    let bind = format!("--bind={}", taken.local_addr().unwrap());
+    assert_fails(&run(&["agent", "--name=a", "--http-addr=none", &data, &bind]), 1, "--bind");
+    let _agent = start(&place, &blocked("done"));
+    until("each has run once", || sorted(&place.join("done")).into_iter().eq(0..20));
 }
 
 #[test]

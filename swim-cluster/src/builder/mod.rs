@@ -70,6 +70,7 @@ pub(crate) struct Settings {
     pub(crate) allows_plaintext: bool,
     pub(crate) has_own_transport: bool,
     pub(crate) has_own_thread: bool,
+    pub(crate) has_event_reader: bool,
     #[cfg(feature = "kv")]
     pub(crate) kv: kv::KvSetup,
     /// The settings of the core. The start adds the name, the addresses and the time.
@@ -150,6 +151,7 @@ impl Default for NodeBuilder {
             allows_plaintext: false,
             has_own_transport: false,
             has_own_thread: false,
+            has_event_reader: false,
             #[cfg(feature = "kv")]
             kv: Default::default(),
             core,
@@ -309,6 +311,9 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// Sets the directory for the data that survives a restart, described in
     /// [`state`](crate::state). By default nothing is stored. A missing directory is created, for
     /// its owner only. Only one node at a time can use it.
+    ///
+    /// A node that is back within five minutes of a graceful stop gets the user events that it has
+    /// missed. Subscribe to its [`events`](crate::Node::events) right after the start.
     pub fn data_dir(mut self, path: impl Into<PathBuf>) -> Self {
         self.settings.data_dir = Some(path.into());
         self
@@ -520,6 +525,14 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     #[doc(hidden)]
     pub fn max_streams(mut self, streams: usize) -> Self {
         self.settings.core.max_streams = streams;
+        self
+    }
+
+    /// Promises that the program records each user event before it acts on it, as the agent's
+    /// handlers do. The node then fetches missed events after a kill too.
+    #[doc(hidden)]
+    pub fn with_event_reader(mut self) -> Self {
+        self.settings.has_event_reader = true;
         self
     }
 

@@ -18,6 +18,7 @@ use crate::discovery::Resolver;
 use crate::error::stop_cause::StopCause;
 use crate::keys::Keyholder;
 use crate::state::data_dir::DataDir;
+use crate::state::event_record::EventRecord;
 use crate::util::run::Run;
 
 /// A fault of a custom transport, for the log and the conformance test.
@@ -38,6 +39,8 @@ pub(crate) struct NodeContext {
     pub(crate) run: Run,
     /// A node without a directory has one too, because its catalog may store files.
     pub(crate) data_dir: DataDir,
+    /// `None` without a data directory.
+    pub(crate) event_record: Option<EventRecord>,
     pub(crate) allow: Vec<Subnet>,
     pub(crate) max_members: usize,
     /// Whether the settings allow watches.

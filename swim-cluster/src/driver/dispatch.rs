@@ -18,6 +18,7 @@ impl Driver {
     /// Passes one input to the core, and its outputs on.
     pub(super) fn handle(&mut self, wake: Wake, datagram: &mut [u8]) {
         let now = now();
+        self.queries.close_ended(&mut self.core, now.into());
         match wake {
             Wake::Datagram(Ok(from)) => self.core.handle_datagram(now, from, datagram),
             Wake::Datagram(Err(error)) => {

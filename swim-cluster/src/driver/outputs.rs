@@ -41,7 +41,12 @@ impl Driver {
                 }
                 publisher.new_events.push(EventItem::Event(event));
             }
-            Event::User(event) => publisher.new_events.push(EventItem::User(event)),
+            Event::User(event) => {
+                if let Some(writer) = &self.writer {
+                    writer.store_event(&event);
+                }
+                publisher.new_events.push(EventItem::User(event));
+            }
             Event::AnyQuery(event) => publisher.new_events.push(EventItem::Query(event)),
             Event::Query(query) => queries.dispatch(core, query),
             Event::MatchQuery(query) => queries.match_patterns(core, query),

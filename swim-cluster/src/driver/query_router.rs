@@ -96,7 +96,13 @@ impl QueryRouter {
         query: Query,
         sender: ReplySender,
     ) -> Result<(), EventError> {
-        let now = Instant::now();
+        self.started.insert(core.start_query(now(), query.into())?, sender);
+        Ok(())
+    }
+
+    /// Closes the queries for which no user waits. Call it before each input, so that the core
+    /// confirms no such query to a member that receives it late.
+    pub(crate) fn close_ended(&mut self, core: &mut NodeCore, now: Instant) {
         self.started.retain(|&id, sender| {
             let is_open = sender.is_open(now);
             if !is_open {
@@ -104,8 +110,6 @@ impl QueryRouter {
             }
             is_open
         });
-        self.started.insert(core.start_query(now.into_std(), query.into())?, sender);
-        Ok(())
     }
 
     /// Passes a reply to the user that started the query.

@@ -10,11 +10,19 @@ use crate::diagnostics::{Contact, Incident, Info, RoundTrip};
 use crate::error::{RoundTripError, Stopped};
 use crate::node::Node;
 use crate::state::data_dir::DataDir;
+use crate::state::event_record::EventRecord;
 
 impl DataDir {
     /// Returns the handle whose trouble this node reports.
     pub fn of(node: &Node) -> Self {
         node.context.data_dir.clone()
+    }
+}
+
+impl EventRecord {
+    /// Returns the record of a node with a data directory.
+    pub fn of(node: &Node) -> Option<Self> {
+        node.context.event_record.clone()
     }
 }
 

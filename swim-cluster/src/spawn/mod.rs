@@ -33,6 +33,7 @@ use crate::keys::Keyholder;
 use crate::node::Node;
 use crate::spawn::seeded_starts::Start;
 use crate::state::data_dir::DataDir;
+use crate::state::event_record::EventRecord;
 use crate::state::{Opening, Request};
 use crate::util::panics::{catch, catch_future};
 
@@ -136,6 +137,7 @@ struct Restored {
     meter: Arc<Meter>,
     data_dir: DataDir,
     opening: Option<Opening>,
+    event_record: Option<EventRecord>,
 }
 
 /// Opens the data directory, if there is one, and adds its state to the settings.
@@ -146,13 +148,15 @@ async fn restore(settings: &mut Settings, configured: &Configured) -> Result<Res
         data_dir.set_keyring(Arc::clone(keys) as _);
     }
     let Some(path) = settings.data_dir.take() else {
-        return Ok(Restored { meter, data_dir, opening: None });
+        return Ok(Restored { meter, data_dir, opening: None, event_record: None });
     };
     let config = &mut settings.core;
     let (name, cluster, epoch) = (config.name.clone(), config.cluster.clone(), config.boot_epoch());
     let request =
         Request { path, name, has_default_name: configured.has_default_name, cluster, epoch };
-    let (opening, state) = Opening::start(request, Arc::clone(&meter), data_dir.clone()).await?;
+    let events = EventRecord::new(data_dir.clone(), &request.path, settings.has_event_reader);
+    let (opening, state) =
+        Opening::start(request, Arc::clone(&meter), data_dir.clone(), events.clone()).await?;
     #[cfg(feature = "kv")]
     settings.kv.restore(&data_dir, opening.path(), state.is_some()).await?;
     let state = state.unwrap_or_default();
@@ -168,11 +172,12 @@ async fn restore(settings: &mut Settings, configured: &Configured) -> Result<Res
         );
     }
     let stored = config.stored.insert(state.to_stored());
+    stored.set_events(events.former_run());
     if configured.is_loopback_only {
         plaintext::check_stored(stored)?;
     }
     config.check().map_err(SpawnError::from_start)?;
-    Ok(Restored { meter, data_dir, opening: Some(opening) })
+    Ok(Restored { meter, data_dir, opening: Some(opening), event_record: Some(events) })
 }
 
 struct Bound {
@@ -224,7 +229,7 @@ async fn assemble(
     settings: Settings,
     runtime: Handle,
     configured: Configured,
-    Restored { meter, data_dir, opening }: Restored,
+    Restored { meter, data_dir, opening, event_record }: Restored,
     Bound { sockets, choice, announcement }: Bound,
 ) -> Result<Node, SpawnError> {
     let Settings { core: mut config, resolver, .. } = settings;
@@ -261,6 +266,7 @@ async fn assemble(
         copies: configured.copies,
         run,
         data_dir,
+        event_record,
         allow: config.allow.clone(),
         max_members: config.max_members,
         crash_evidence: config.crash_evidence,

@@ -10,6 +10,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use swim_node::UserEvent;
 use swim_node::stored::{Change, Overlay, Place};
 use swim_transport::internal::{blocking, boxed};
 use tokio::runtime::Handle;
@@ -20,6 +21,7 @@ use crate::diagnostics::meter::Meter;
 use crate::error::state::StateError;
 use crate::error::{SaveError, Stopped};
 use crate::state::data_dir::DataDir;
+use crate::state::event_record::EventRecord;
 use crate::state::metadata_file::MetadataFile;
 use crate::state::model::State;
 use crate::state::record::{Record, Remembered};
@@ -92,6 +94,7 @@ pub(crate) struct StateWriter {
 pub(super) struct Disk {
     shared: Arc<Shared>,
     pub(super) data_dir: DataDir,
+    pub(super) events: EventRecord,
     file: PathBuf,
 }
 
@@ -139,9 +142,10 @@ impl StateWriter {
         path: &Path,
         meter: Arc<Meter>,
         data_dir: DataDir,
+        events: EventRecord,
         open: impl FnOnce(&Disk) -> Option<Store> + Send + 'static,
     ) -> Result<Self, StateError> {
-        let disk = Disk { shared: Arc::default(), data_dir, file: path.join("state") };
+        let disk = Disk { shared: Arc::default(), data_dir, events, file: path.join("state") };
         let (handle, end) = (disk.clone(), ThreadEnd(Arc::clone(&disk.shared)));
         let log = tracing::dispatcher::get_default(Clone::clone);
         let run = move || {
@@ -175,9 +179,21 @@ impl StateWriter {
             }
             Change::Overlay(overlay) => waiting.overlay = Some(overlay),
             Change::EventClock(clock) => waiting.clock = Some(clock),
+            Change::StartOfEvents(ltime) => {
+                self.disk.events.start_above(ltime);
+                // The clock is no lower. This makes the thread write now.
+                waiting.clock = waiting.clock.max(Some(ltime));
+            }
             _ => return,
         }
         self.disk.shared.wake.notify_one();
+    }
+
+    /// Records a user event that is being published, unless a reader does that.
+    pub(crate) fn store_event(&self, event: &UserEvent) {
+        if !self.disk.events.has_reader() {
+            self.disk.events.add([EventRecord::stamp_of(event)]);
+        }
     }
 
     /// Writes all changes so far at once, even during the pause after a failed write.
@@ -206,7 +222,7 @@ impl StateWriter {
 
 impl Drop for StateWriter {
     fn drop(&mut self) {
-        let Disk { shared, data_dir, file } = &self.disk;
+        let Disk { shared, data_dir, file, .. } = &self.disk;
         shared.start_closing();
         let timeout = CLOSE_TIMEOUT.saturating_sub(data_dir.access_time(file));
         if shared.wait_until(timeout, |progress| progress.has_ended).is_none() {
@@ -386,6 +402,9 @@ impl WriterThread {
             if self.failure.is_none() && (urgent || needs_check) {
                 self.metadata.update(&self.store.state().overlay);
             }
+            if needs_check || self.failure.is_none() || waiting.is_closing {
+                self.write_events(waiting.is_closing);
+            }
             if let Some(save) = waiting.save {
                 let failure = self.failure.as_ref().map(|failure| failure.why.clone());
                 self.disk.shared.advance(|progress| {
@@ -399,6 +418,16 @@ impl WriterThread {
             if !urgent {
                 thread::sleep(WRITE_PAUSE);
             }
+        }
+    }
+
+    /// Writes the record of the events, unless that would bring back a deleted directory.
+    fn write_events(&self, is_closing: bool) {
+        let events = &self.disk.events;
+        if self.store.lock.is_locked().unwrap_or(false) {
+            // The data directory reports a failure, and the next call tries again.
+            let _ =
+                if is_closing && !events.has_reader() { events.close() } else { events.flush() };
         }
     }
 
@@ -446,7 +475,8 @@ mod tests {
         let shared = Arc::<Shared>::default();
         // The drop need not wait for a thread.
         shared.advance(|progress| progress.has_ended = true);
-        let disk = Disk { shared, data_dir: DataDir::default(), file: PathBuf::new() };
+        let events = EventRecord::new(DataDir::default(), Path::new(""), false);
+        let disk = Disk { shared, data_dir: DataDir::default(), events, file: PathBuf::new() };
         StateWriter { disk, meter: Arc::default(), saves: 0 }
     }
 

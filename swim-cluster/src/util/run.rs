@@ -10,3 +10,8 @@ pub struct Run {
     /// That of the start before it, by any release.
     pub former_epoch: Option<u32>,
 }
+
+/// Returns the ID of this boot of the host. Only Linux has one.
+pub fn boot_id() -> Option<String> {
+    Some(std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned())
+}

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::Engine;
 use super::message::{MemberIdx, NoticeMessage, Response, Source};
 use super::output::{Output, Profile};
+use super::{Engine, FormerRun};
 use crate::error::EventError;
 use crate::event_envelope::{Notice, Stamp};
 use crate::member::{Incarnation, MemberState};
@@ -96,6 +96,19 @@ impl<P: Profile> Engine<P> {
     /// Returns how many events wait to be gossiped.
     pub fn events_waiting(&self) -> usize {
         self.user_events.waiting()
+    }
+
+    pub(crate) fn record_standstill(&mut self, now: Time, lasted: Duration) {
+        self.user_events.ages.record_standstill(now, lasted);
+    }
+
+    pub(crate) fn resume_events(&mut self, former: FormerRun) {
+        self.user_events.resume(former);
+    }
+
+    #[inline]
+    pub(crate) fn start_of_events(&self) -> Option<u64> {
+        self.user_events.start_of_history().filter(|_| self.cx.table.others() > 0)
     }
 
     /// Starts to delay this node's events, unless they are delayed already.

@@ -4,7 +4,7 @@ use std::fmt::{self, Debug};
 
 use super::message::{Dest, MemberIdx, NoticeMessage, Outgoing, Response};
 use super::timers::Timer;
-use crate::event_envelope::{Body, Notice};
+use crate::event_envelope::{Arrival, Body, Notice};
 use crate::hash::mix;
 use crate::member::{Incarnation, MemberState};
 use crate::time::Time;
@@ -119,6 +119,18 @@ pub trait Output<P: Profile> {
     /// its predecessors.
     fn notice(&mut self, profiles: &[P], notice: &Notice<P::Body>) {
         let _ = (profiles, notice);
+    }
+    /// Like [`notice`](Self::notice), which it calls by default.
+    #[doc(hidden)]
+    fn deliver(&mut self, profiles: &[P], notice: &Notice<P::Body>, arrival: Arrival) {
+        let _ = arrival;
+        self.notice(profiles, notice);
+    }
+    /// Returns the member that has sent a query, if it is known.
+    #[doc(hidden)]
+    fn origin_of(&self, profiles: &[P], query: &Notice<P::Body>) -> Option<MemberIdx> {
+        let _ = (profiles, query);
+        None
     }
     /// Reports the response of a member to a query of this node.
     fn answered(&mut self, profiles: &[P], query: u64, from: MemberIdx, response: Response<'_>) {

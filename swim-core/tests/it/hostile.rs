@@ -8,8 +8,8 @@ use crate::support::{ManualClock, addr, cases, id};
 use proptest::prelude::*;
 use swim_core::{
     Accusation, AdvancedGossipConfig, Clock as _, Coordinate, Decline, Digest, GossipAction,
-    GossipMessage, GossipProtocol, Member, MemberId, MemberState, MemberUpdate, Notice, Options,
-    Recent, Said, Stamp, Timers, UserEvent, UserNotice, UserQuery,
+    GossipMessage, GossipProtocol, Hop, Member, MemberId, MemberState, MemberUpdate, Notice,
+    Options, Recent, Said, Stamp, Timers, UserEvent, UserNotice, UserQuery,
 };
 
 const NODES: usize = 6;
@@ -154,6 +154,7 @@ fn notice() -> impl Strategy<Value = Notice<UserNotice>> {
         stamp: Stamp { ltime, id },
         after: after.into(),
         said,
+        hop: Hop::default(),
     })
 }
 

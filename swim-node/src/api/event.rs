@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use swim_core::internal::Arrival;
 use swim_core::{
     Decline, EventKind, Incarnation, MemberEvent as ProtocolEvent, MemberState, Reason, UserQuery,
 };
@@ -124,7 +125,7 @@ impl MemberEvent {
 }
 
 /// A user event or a query, as this node received it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct UserEvent {
@@ -138,6 +139,30 @@ pub struct UserEvent {
     pub ltime: u64,
     /// Time of arrival by this node's system clock.
     pub time: SystemTime,
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub(crate) arrival: Arrival,
+}
+
+#[doc(hidden)]
+impl UserEvent {
+    /// Returns how the event has reached this node.
+    pub fn arrival(&self) -> Arrival {
+        self.arrival
+    }
+
+    /// Sets the arrival of an event that was stored, because Serde leaves it out.
+    pub fn set_arrival(&mut self, arrival: Arrival) {
+        self.arrival = arrival;
+    }
+}
+
+/// Compares the public fields, so that an event equals its deserialized copy.
+impl PartialEq for UserEvent {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { name, payload, origin, ltime, time, arrival: _ } = self;
+        (name, payload, origin, ltime, time)
+            == (&other.name, &other.payload, &other.origin, &other.ltime, &other.time)
+    }
 }
 
 /// A query that this node has received.
@@ -146,7 +171,7 @@ pub struct UserEvent {
 pub struct IncomingQuery {
     /// Name, payload, sender and time.
     pub event: UserEvent,
-    /// The query with its filters and its timeout.
+    /// The query with its filters, and the rest of its timeout.
     pub query: Arc<UserQuery>,
     pub(crate) id: u64,
     /// Whether the asking member was live when the query arrived. The update about a new or
@@ -161,7 +186,7 @@ impl IncomingQuery {
     /// `swim.version`, a node also answers with its release.
     pub const PING: &'static str = "swim.ping";
     /// Name of the query for key management.
-    pub const KEYS: &'static str = "swim.keys";
+    pub const KEYS: &'static str = UserQuery::KEYS;
 }
 
 /// Reply to a query.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use swim_core::internal::FormerRun;
 use swim_core::{Incarnation, MemberState};
 
 use crate::util::clock::NodeClock;
@@ -27,6 +28,15 @@ pub struct Stored {
     pub overlay: Overlay,
     /// Other members by name: all live ones, and the latest [`MAX_GONE`] others.
     pub members: BTreeMap<String, Place>,
+    pub(crate) events: FormerRun,
+}
+
+impl Stored {
+    /// Adds the user events that were delivered, so that the node fetches only the missed ones.
+    #[doc(hidden)]
+    pub fn set_events(&mut self, events: FormerRun) {
+        self.events = events;
+    }
 }
 
 /// A change of the [`Stored`] state.
@@ -44,6 +54,10 @@ pub enum Change {
     Overlay(Overlay),
     /// The Lamport clock of user events.
     EventClock(u64),
+    /// The node has joined without the events of a former run. Those up to this Lamport time are
+    /// from before the join.
+    #[doc(hidden)]
+    StartOfEvents(u64),
 }
 
 /// Stored state of a member.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use swim_core::internal::Arrival;
 use swim_core::{Decline, UserQuery};
 
 use crate::api::error::RespondError;
@@ -29,6 +30,7 @@ pub(crate) fn handle_query(
         origin: query.origin.0.clone(),
         ltime,
         time: env.clock.system_time(),
+        arrival: Arrival::default(),
     };
     if query.name != IncomingQuery::PING && query.name != IncomingQuery::KEYS {
         env.events.push_back(Event::AnyQuery(event.clone()));

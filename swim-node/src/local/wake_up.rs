@@ -47,6 +47,7 @@ impl WakeUp {
 
     /// Keeps a standstill for the log. After a long one, the waiting packets count as stale.
     pub(crate) fn record_standstill(&mut self, env: &mut Env, lasted: Duration) {
+        env.protocol.record_standstill(lasted);
         if lasted >= LONG_STANDSTILL {
             env.stale_until = env.time + BACKLOG_TIME;
         }

@@ -4,7 +4,8 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::SystemTime;
 
 use swim_core::{
-    GossipMessage, MemberId, MemberState, MemberUpdate, Notice, Said, Stamp, UserEvent, UserNotice,
+    GossipMessage, Hop, MemberId, MemberState, MemberUpdate, Notice, Said, Stamp, UserEvent,
+    UserNotice,
 };
 
 use super::*;
@@ -110,7 +111,12 @@ fn leave_stays_urgent_in_the_next_packet() {
 fn event(ltime: u64, bytes: usize) -> Notice<UserNotice> {
     let (origin, name, payload) = (MemberId::from("n1"), "e".to_owned(), vec![0; bytes]);
     let body = UserNotice::Event(Arc::new(UserEvent { origin, name, payload }));
-    Notice { stamp: Stamp { ltime, id: 1 }, after: [].into(), said: Said::Whole(body) }
+    Notice {
+        stamp: Stamp { ltime, id: 1 },
+        after: [].into(),
+        said: Said::Whole(body),
+        hop: Hop::default(),
+    }
 }
 
 /// Returns the time of each event in the datagrams, and whether the event has its body.

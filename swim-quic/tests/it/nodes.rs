@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use swim_cluster::diagnostics::Counters;
 use swim_cluster::swim_core::{
-    Decline, GossipMessage, MemberUpdate, Notice, Said, Stamp, UserEvent, UserNotice,
+    Decline, GossipMessage, Hop, MemberUpdate, Notice, Said, Stamp, UserEvent, UserNotice,
 };
 use swim_cluster::{
     Codec, EventItem, EventStream, MemberState, Node, Options, ProtobufCodec, Query,
@@ -290,6 +290,7 @@ async fn insider_cannot_act_as_another_member() {
         stamp: Stamp { ltime: 1, id: 1 },
         after: [].into(),
         said: Said::Whole(UserNotice::Event(event.into())),
+        hop: Hop::default(),
     };
     let answer = GossipMessage::QueryAnswer {
         query: 1,

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use swim_core::{
-    Accusation, Coordinate, Decline, Digest, GossipMessage, Member, MemberId, MemberState,
+    Accusation, Coordinate, Decline, Digest, GossipMessage, Hop, Member, MemberId, MemberState,
     MemberUpdate, Notice, Reachability, Recent, Said, Signature, Signed, Stamp, UnreachedReason,
     UserEvent, UserNotice, UserQuery,
 };
@@ -162,7 +162,7 @@ impl RandomMessages {
             1 => Said::Whole(UserNotice::Query(self.query().into())),
             _ => Said::Whole(UserNotice::Event(self.event().into())),
         };
-        Notice { stamp: Stamp { ltime, id: self.word() }, after, said }
+        Notice { stamp: Stamp { ltime, id: self.word() }, after, said, hop: Hop::default() }
     }
 
     fn event(&mut self) -> UserEvent {

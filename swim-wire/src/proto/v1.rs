@@ -305,6 +305,10 @@ pub struct Notice {
     /// For each entry of `after`: the difference to its Lamport time, at least 1; packed.
     #[prost(uint64, repeated, tag = "4")]
     pub lag: ::prost::alloc::vec::Vec<u64>,
+    /// Milliseconds since the origin has sent it. Each member adds the time for which it has kept it.
+    /// The origin states 2^32 - 1 for a query of over 5 s that it has closed. Not signed.
+    #[prost(uint32, optional, tag = "8")]
+    pub age: ::core::option::Option<u32>,
     #[prost(oneof = "notice::Said", tags = "5, 6, 7")]
     pub said: ::core::option::Option<notice::Said>,
 }
@@ -349,7 +353,8 @@ pub struct Recent {
     /// Length of the range: the last `ltime` in it is `above` + `span`.
     #[prost(uint64, tag = "3")]
     pub span: u64,
-    /// Sum of the hashes of the events in the range.
+    /// Sum of the hashes of the events in the range. The answer to a join has an empty range, and here
+    /// the boot epoch of the joining member's former run, or 0.
     #[prost(fixed64, tag = "4")]
     pub hash: u64,
 }

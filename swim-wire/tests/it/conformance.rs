@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use bytes::{BufMut, BytesMut};
 use swim_core::{
-    GossipMessage, Member, MemberId, MemberState, MemberUpdate, MessageRef, Notice, Said, Stamp,
-    UserNotice, UserQuery,
+    GossipMessage, Hop, Member, MemberId, MemberState, MemberUpdate, MessageRef, Notice, Said,
+    Stamp, UserNotice, UserQuery,
 };
 use swim_wire::{Codec, DecodeError, Decoded, ExtensionFrame, ProtobufCodec, conformance};
 
@@ -208,7 +208,8 @@ fn serde_rejects_queries_with_too_many_filters() {
         let metadata = vec![(String::new(), String::new()); patterns];
         let query = UserQuery { origin: "n".into(), nodes, metadata, ..UserQuery::new("q") };
         let said = Said::Whole(UserNotice::Query(query.into()));
-        let notice = Notice { stamp: Stamp::default(), after: [].into(), said };
+        let notice =
+            Notice { stamp: Stamp::default(), after: [].into(), said, hop: Hop::default() };
         GossipMessage::Notices { notices: vec![notice] }
     };
     assert!(by_serde(&query(1_000, 24)).is_ok());

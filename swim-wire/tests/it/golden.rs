@@ -8,7 +8,7 @@ use std::{env, fs};
 
 use prost::Message as _;
 use swim_core::{
-    Accusation, Coordinate, Decline, Digest, GossipMessage, Member, MemberState, MemberUpdate,
+    Accusation, Coordinate, Decline, Digest, GossipMessage, Hop, Member, MemberState, MemberUpdate,
     Notice, Reachability, Recent, Said, Signature, Signed, Stamp, UnreachedReason, UserEvent,
     UserNotice, UserQuery,
 };
@@ -163,7 +163,12 @@ fn notices() -> Vec<Golden> {
         let event = UserEvent { origin, name, payload: payload.to_vec() };
         Said::Whole(UserNotice::Event(event.into()))
     };
-    let notice = |stamp, after: &[Stamp], said| Notice { stamp, after: after.into(), said };
+    let notice = |stamp, after: &[Stamp], said| Notice {
+        stamp,
+        after: after.into(),
+        said,
+        hop: Hop::default(),
+    };
     let after = [stamp(1, 7), stamp(299, u64::MAX)];
     let notices = vec![
         notice(stamp(1, 7), &[], event(&[])),
@@ -198,7 +203,7 @@ fn queries() -> Vec<Golden> {
         ..UserQuery::new("uptime")
     };
     let said = Said::Whole(UserNotice::Query(query.into()));
-    let notices = vec![Notice { stamp: stamp(9, 3), after: [].into(), said }];
+    let notices = vec![Notice { stamp: stamp(9, 3), after: [].into(), said, hop: Hop::default() }];
     let answer = |relay, payload: Option<&[u8]>| {
         let (from, to) = ("node-2".into(), "node-1".into());
         let payload = payload.map(<[u8]>::to_vec);

@@ -4,8 +4,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use prost::Message;
 use swim_core::{
-    Accusation, Coordinate, Digest, GossipMessage, MemberUpdate, Notice, Said, Stamp, UserEvent,
-    UserNotice, UserQuery,
+    Accusation, Coordinate, Digest, GossipMessage, Hop, MemberUpdate, Notice, Said, Stamp,
+    UserEvent, UserNotice, UserQuery,
 };
 use swim_wire::{Codec, DecodeError, Limits, ProtobufCodec};
 
@@ -158,6 +158,7 @@ fn invalid_events_and_queries_are_rejected() {
         after: vec![7],
         lag: vec![1],
         said: Some(v1::notice::Said::Event(event())),
+        ..Default::default()
     };
     let refused = |notice| refusal(Kind::Notices(v1::Notices { notices: vec![notice] }));
     for lag in [0, 6, u64::MAX] {
@@ -337,7 +338,7 @@ fn packets_above_a_limit_are_rejected() {
     let many = DecodeError::TooManyStamps { found: 4, max: 3 };
     assert_eq!(limited(Limits { stamps: 3, ..none() }, &[fetch(), fetch()]), many);
     let stamp = Stamp { ltime: 1, id: 2 };
-    let notice = Notice { stamp, after: [].into(), said: Said::Announced(9) };
+    let notice = Notice { stamp, after: [].into(), said: Said::Announced(9), hop: Hop::default() };
     let notices = || GossipMessage::Notices { notices: vec![notice.clone(); 2] };
     let many = DecodeError::TooManyNotices { found: 4, max: 3 };
     assert_eq!(limited(Limits { notices: 3, ..none() }, &[notices(), notices()]), many);
@@ -346,7 +347,8 @@ fn packets_above_a_limit_are_rejected() {
 #[test]
 fn packets_at_the_limits_are_accepted() {
     let (stamp, before) = (Stamp { ltime: 2, id: 2 }, Stamp { ltime: 1, id: 1 });
-    let notice = Notice { stamp, after: [before].into(), said: Said::Announced(9) };
+    let notice =
+        Notice { stamp, after: [before].into(), said: Said::Announced(9), hop: Hop::default() };
     let accusation = Accusation { update: 0, accuser: "four".into(), health: 0 };
     let metadata = Some([("k".to_owned(), "v".to_owned())].into());
     let update = MemberUpdate { metadata, ..alive("four", "10.0.0.1:7946", 1) };
@@ -393,7 +395,12 @@ fn memory_is_proportional_to_packet_size() {
     let query = UserQuery { origin: "a".into(), metadata, ..UserQuery::new("b") };
     let query = Said::Whole(UserNotice::Query(query.into()));
     let notices = |said: &Said<UserNotice>, count| {
-        let notice = Notice { stamp: Stamp::default(), after: [].into(), said: said.clone() };
+        let notice = Notice {
+            stamp: Stamp::default(),
+            after: [].into(),
+            said: said.clone(),
+            hop: Hop::default(),
+        };
         GossipMessage::Notices { notices: vec![notice; count] }
     };
     let dense = [

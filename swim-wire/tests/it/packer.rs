@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use swim_core::{
-    Accusation, Digest, GossipAction, GossipMessage, MemberUpdate, Notice, Said, Stamp, UserEvent,
-    UserNotice,
+    Accusation, Digest, GossipAction, GossipMessage, Hop, MemberUpdate, Notice, Said, Stamp,
+    UserEvent, UserNotice,
 };
 use swim_wire::{Packer, Packet};
 
@@ -34,7 +34,7 @@ fn events(lens: &[usize]) -> GossipMessage {
     let notices = (1..).zip(lens).map(|(id, &len)| {
         let event = UserEvent { origin: "a".into(), name: "e".into(), payload: vec![0; len] };
         let said = Said::Whole(UserNotice::Event(event.into()));
-        Notice { stamp: Stamp { ltime: id, id }, after: [].into(), said }
+        Notice { stamp: Stamp { ltime: id, id }, after: [].into(), said, hop: Hop::default() }
     });
     GossipMessage::Notices { notices: notices.collect() }
 }

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use prost::Message;
-use swim_core::{GossipMessage, Notice, Said, Stamp, UserEvent, UserNotice};
+use swim_core::{GossipMessage, Hop, Notice, Said, Stamp, UserEvent, UserNotice};
 use swim_wire::{Codec, FrameError, decode_frame_header, encode_frame_header};
 
 use crate::common::{self, codec, decode, meaning, message, packet, schema};
@@ -89,7 +89,8 @@ fn event_with_the_longest_name_arrives() {
     let name = "n".repeat(UserEvent::MAX_NAME);
     let event = UserEvent { origin: "a".into(), name, payload: vec![] };
     let said = Said::Whole(UserNotice::Event(event.into()));
-    let notice = Notice { stamp: Stamp { ltime: 1, id: 1 }, after: [].into(), said };
+    let notice =
+        Notice { stamp: Stamp { ltime: 1, id: 1 }, after: [].into(), said, hop: Hop::default() };
     let sent = GossipMessage::Notices { notices: vec![notice] };
     let (decoded, _) = decode(&packet(std::slice::from_ref(&sent))).unwrap();
     assert_eq!(meanings(&decoded), meanings(&[sent]));
@@ -116,4 +117,15 @@ fn empty_frames_are_rejected_on_both_sides() {
 fn frame_of_4_gib_is_rejected() {
     let (len, max) = (u32::MAX as usize + 1, u32::MAX as usize);
     assert_eq!(encode_frame_header(len), Err(FrameError::TooLong { len, max }));
+}
+
+#[test]
+fn age_of_an_event_arrives_or_stays_unknown() {
+    for age_ms in [None, Some(0), Some(128), Some(u32::MAX)] {
+        let (stamp, mut hop) = (Stamp { ltime: 1, id: 1 }, Hop::default());
+        hop.age_ms = age_ms;
+        let notices = vec![Notice { stamp, after: [].into(), said: Said::Announced(9), hop }];
+        let sent = [GossipMessage::Notices { notices }];
+        assert_eq!(decode(&packet(&sent)).unwrap().0, sent);
+    }
 }

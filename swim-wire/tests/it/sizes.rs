@@ -6,9 +6,9 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use swim_core::wire_size::{self, text};
 use swim_core::{
-    Accusation, Digest, ENVELOPE, GossipAction, GossipMessage, GossipProtocol, Member, MemberId,
-    MemberState, MemberUpdate, Notice, Options, Said, Stamp, Timers, UserEvent, UserNotice,
-    metadata_len,
+    Accusation, Digest, ENVELOPE, GossipAction, GossipMessage, GossipProtocol, Hop, Member,
+    MemberId, MemberState, MemberUpdate, Notice, Options, Said, Stamp, Timers, UserEvent,
+    UserNotice, metadata_len,
 };
 use swim_wire::{Codec, Limits, ProtobufCodec};
 
@@ -63,7 +63,8 @@ fn usual_event_fits_in_80_bytes() {
         UserEvent { origin: "node-000042".into(), name: "deploy".to_owned(), payload: vec![7; 20] };
     let stamp = |ltime| Stamp { ltime, id: u64::MAX / ltime };
     let said = Said::Whole(UserNotice::Event(event.into()));
-    let notice = Notice { stamp: stamp(50_000), after: [stamp(49_990)].into(), said };
+    let notice =
+        Notice { stamp: stamp(50_000), after: [stamp(49_990)].into(), said, hop: Hop::default() };
     let alone = codec().encoded_len(&GossipMessage::Notices { notices: vec![notice.clone()] });
     let many = codec().encoded_len(&GossipMessage::Notices { notices: vec![notice.clone(); 16] });
     println!("an event of 20 bytes: {alone} bytes alone, {} among 16", many / 16);

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use swim_core::{
-    Accusation, Coordinate, Decline, Digest, GossipMessage, Member, MemberId, MemberState,
+    Accusation, Coordinate, Decline, Digest, GossipMessage, Hop, Member, MemberId, MemberState,
     MemberUpdate, Notice, Reachability, Recent, Said, Signature, Signed, Stamp, UnreachedReason,
     UserEvent, UserNotice, UserQuery,
 };
@@ -100,7 +100,7 @@ fn notice(source: &mut Source<'_>) -> Notice<UserNotice> {
             Said::Whole(UserNotice::Event(event.into()))
         }
     };
-    Notice { stamp: stamp(source), after: source.list(12, stamp).into(), said }
+    Notice { stamp: stamp(source), after: source.list(12, stamp).into(), said, hop: Hop::default() }
 }
 
 pub(crate) fn decline(source: &mut Source<'_>) -> Decline {

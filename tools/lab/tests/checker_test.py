@@ -455,10 +455,10 @@ class Events(unittest.TestCase):
             fault = Fault(0, 20, "loss", [host])
             self.assertEqual(kinds(fault, self.SENT, self.A, self.B), expected)
 
-    def test_only_a_restart_may_repeat_an_event(self) -> None:
+    def test_no_fault_may_repeat_an_event(self) -> None:
         history = (self.SENT, self.A, self.B, self.C, dataclasses.replace(self.C, at=30))
         self.assertEqual(kinds(*history, Fault(0, 40, "loss", ["c"])), ["wrong event"])
-        self.assertEqual(kinds(*history, down(20, 25, "c")), [])
+        self.assertEqual(kinds(*history, down(20, 25, "c")), ["wrong event"])
 
     def test_refused_or_unknown_event_must_not_arrive(self) -> None:
         refused = dataclasses.replace(self.SENT, outcome="refused")

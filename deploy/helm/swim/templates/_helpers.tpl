@@ -62,6 +62,8 @@ of 0.8.0 lack the IDs, so they are repeated here. Otherwise the user has removed
 */}}
 {{- define "swim.podSecurityContext" -}}
 {{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- /* The agent would take files whose group was set anew for a restored backup. */}}
+{{- $_ := set $context "fsGroupChangePolicy" "OnRootMismatch" }}
 {{- if not .Values.hasPodDefaults }}
 {{- $context = merge $context (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) }}
 {{- end }}

@@ -1,12 +1,11 @@
-//! Starts the commands of queued triggers in their order, and ends them at a stop.
+//! Starts the commands of queued triggers in their order.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::timeout;
-use tracing::warn;
+use tokio::time::sleep;
 
 use super::{Dispatcher, Removed};
 use crate::command::{self, Failed, Surroundings};
@@ -14,21 +13,31 @@ use crate::filter::{Handler, Input};
 use crate::queue::max_commands;
 use crate::retries::Sequel;
 use crate::runner::Runner;
-use crate::script;
 use crate::stderr::Quota;
 use crate::trigger::Trigger;
 
-/// Time after a stop in which waiting member events still start.
-const DRAIN_TIME: Duration = Duration::from_secs(2);
-/// Further time that running commands have before SIGTERM.
-const FINISH_TIME: Duration = Duration::from_secs(3);
 /// Time from SIGTERM to SIGKILL.
 const TERMINATE_TIME: Duration = Duration::from_secs(2);
 
+/// One run of a handler.
+#[derive(Clone)]
+pub(super) struct Command {
+    pub(super) runner: u64,
+    pub(super) handler: Arc<Handler>,
+    pub(super) trigger: Arc<Trigger>,
+    quota: Quota,
+}
+
+impl Command {
+    /// Returns true unless it is for a user event or a query.
+    pub(super) fn is_for_member_event(&self) -> bool {
+        self.trigger.user_event().is_none()
+    }
+}
+
 /// A command that has ended.
 pub(super) struct Ended {
-    runner: u64,
-    trigger: Arc<Trigger>,
+    command: Command,
     has_failed: bool,
 }
 
@@ -57,6 +66,7 @@ impl Dispatcher {
         let shared = self.runners.iter().filter(|runner| is_shared(&runner.handler));
         let turn = shared.filter_map(|runner| Some((runner.queue.turn()?, runner.id))).min();
         let max = max_commands(self.surroundings.descriptors, self.runners.len());
+        let (admitted, mut ready) = (self.admitted(), Vec::new());
         for Runner { id, handler, queue, retries, quota, .. } in &mut self.runners {
             let is_first = !is_shared(handler) || turn.is_some_and(|(_, first)| first == *id);
             // A shared runner that waits holds the turn, and so delays all of Serf's scripts.
@@ -67,18 +77,26 @@ impl Dispatcher {
             let max_member_events = if handler.is_parallel { max } else { 1 };
             let mut next = || {
                 let event = has_turn.then(|| queue.start_member_event(max_member_events));
-                event.flatten().or_else(|| queue.start_other(max))
+                event.flatten().or_else(|| queue.start_other(max, admitted))
             };
             while let Some(trigger) = next() {
                 retries.start(&trigger);
-                let (id, handler) = (*id, Arc::clone(handler));
-                let (surroundings, quota) = (Arc::clone(&self.surroundings), quota.clone());
-                let signals = [&self.stopping, &self.terminate].map(watch::Sender::subscribe);
-                self.commands.spawn(async move {
-                    let result = run(&surroundings, &handler, &trigger, signals, quota).await;
-                    Ended { runner: id, trigger, has_failed: result.is_err() }
-                });
+                let batch =
+                    self.journal.as_mut().and_then(|it| it.note_begin(*id, handler, &trigger));
+                let (handler, quota) = (Arc::clone(handler), quota.clone());
+                let command = Command { runner: *id, handler, trigger, quota };
+                match batch {
+                    Some(batch) => self.unwritten.push_back((batch, command)),
+                    None => ready.push(command),
+                }
             }
+        }
+        let is_written = |(batch, _): &mut (u64, Command)| {
+            self.journal.as_ref().is_some_and(|it| it.has_written(*batch))
+        };
+        let written = std::iter::from_fn(|| self.unwritten.pop_front_if(is_written));
+        for command in Vec::from_iter(written.map(|(_, command)| command).chain(ready)) {
+            self.spawn(command);
         }
         debug_assert!(
             self.runners
@@ -91,13 +109,37 @@ impl Dispatcher {
         );
     }
 
+    fn spawn(&mut self, command: Command) {
+        let terminate = &self.terminate[usize::from(!command.is_for_member_event())];
+        let signals = [&self.stopping, terminate].map(watch::Sender::subscribe);
+        let (surroundings, mut terminate) = (Arc::clone(&self.surroundings), terminate.subscribe());
+        self.running.push(command.clone());
+        self.commands.spawn(async move {
+            let Command { handler, trigger, quota, .. } = &command;
+            let killed = async {
+                drop(terminate.wait_for(|is_due| *is_due).await);
+                sleep(TERMINATE_TIME).await;
+            };
+            let has_failed = tokio::select! {
+                result = run(&surroundings, handler, trigger, signals, quota.clone()) => result.is_err(),
+                () = killed => true,
+            };
+            Ended { command, has_failed }
+        });
+    }
+
     pub(super) fn finish(&mut self, ended: Option<Ended>) {
-        let Some(Ended { runner: id, trigger, has_failed }) = ended else { return };
-        let is_member_event = trigger.user_event().is_none();
+        let Some(Ended { command, has_failed }) = ended else { return };
+        let (is_member_event, id, trigger) =
+            (command.is_for_member_event(), command.runner, command.trigger);
         self.status.failures.fetch_add(has_failed.into(), Relaxed);
+        self.running.retain(|it| it.runner != id || !Arc::ptr_eq(&it.trigger, &trigger));
         self.removed.retain(|it| !is_member_event || it.id != id);
+        if let Some(journal) = &mut self.journal {
+            journal.note_end(id, &trigger);
+        }
         let Some(runner) = self.runners.iter_mut().find(|runner| runner.id == id) else { return };
-        runner.queue.finish(is_member_event);
+        runner.queue.finish(&trigger);
         let failing = runner.retries.failing();
         match runner.retries.finish(&trigger, has_failed) {
             Sequel::Nothing => {}
@@ -110,58 +152,5 @@ impl Dispatcher {
         if runner.retries.failing() != failing {
             self.publish_retries();
         }
-    }
-
-    /// Runs commands until none runs or waits, at most for this time.
-    async fn run_remaining(&mut self, time: Duration) {
-        let all = async {
-            self.start_commands();
-            while let Some(ended) = self.commands.join_next().await {
-                self.finish(ended.ok());
-                self.start_commands();
-            }
-        };
-        // The caller goes on with the commands that are left.
-        let _ = timeout(time, all).await;
-    }
-
-    /// Gives the commands time to finish, then sends them SIGTERM. Dropping this kills the rest.
-    ///
-    /// Only member events still start. Waiting queries are dropped at once, and so are the user
-    /// events that were not [stored](Self::store_events).
-    pub(crate) async fn stop(mut self) {
-        self.stopping.send_replace(true);
-        let mut dropped: Vec<u64> =
-            self.runners.iter_mut().map(|it| it.queue.others.take_all().len() as u64).collect();
-        self.run_remaining(DRAIN_TIME).await;
-        self.settle();
-        let mut is_complete = true;
-        for (runner, dropped) in self.runners.iter_mut().zip(&mut dropped) {
-            let member_events = runner.queue.take_member_events().len() as u64;
-            is_complete &= member_events == 0;
-            *dropped += member_events;
-        }
-        self.run_remaining(FINISH_TIME).await;
-        // Otherwise the next start reports the members that went again.
-        if is_complete {
-            self.settle();
-        }
-        self.known.save();
-        self.items.save();
-        for (Runner { handler, queue, missed, .. }, dropped) in self.runners.iter().zip(dropped) {
-            missed.add(dropped);
-            if dropped > 0 || queue.running() > 0 {
-                let name = script::name(&handler.command);
-                let (running, missed) = (queue.running(), missed.count());
-                warn!(
-                    "event handler {name}: stopped with the agent, which killed {running} \
-                     commands; it missed {missed} events"
-                );
-            }
-        }
-        self.terminate.send_replace(true);
-        self.run_remaining(TERMINATE_TIME).await;
-        self.commands.shutdown().await;
-        tokio::join!(self.known.flush(), self.items.flush());
     }
 }

@@ -37,6 +37,9 @@ impl Dispatcher {
             self.runners.push(runner);
         }
         self.pass_queues(&mut previous, last_old);
+        if let Some(journal) = &mut self.journal {
+            journal.note_handlers(!self.runners.is_empty());
+        }
         // A new handler gets all items that exist. It may be the repair of one that has failed, so
         // it first gets the removals that are still open.
         for removal in previous.iter().flat_map(|it| it.retries.removals()) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use swim_cluster::internal::LastingKeys;
 use swim_cluster::kv::Copies;
-use swim_cluster::{MemberEvent, MemberState, Reason, ReceivedQuery};
+use swim_cluster::{MemberEvent, MemberState, Reason, ReceivedQuery, UserEvent};
 use tokio::time::Instant;
 
 use super::Dispatcher;
@@ -128,6 +128,18 @@ impl Dispatcher {
         self.dispatch_to(trigger, |it| for_serf.is_none() || it.handler.input != Input::Serf);
         for trigger in for_serf.into_iter().flatten() {
             self.dispatch_to(trigger, |it| it.handler.input == Input::Serf);
+        }
+    }
+
+    pub(super) fn dispatch_event(&mut self, event: UserEvent) {
+        let trigger = Arc::new(Trigger::User(event));
+        if self.journal.as_ref().is_some_and(|it| it.is_former(&trigger)) {
+            return;
+        }
+        let matching = self.runners.iter_mut().filter(|it| it.handler.matches(&trigger));
+        let handlers = matching.filter_map(|it| it.push(0, &trigger).then_some(it.id)).collect();
+        if let Some(journal) = &mut self.journal {
+            journal.note_arrival(&trigger, handlers);
         }
     }
 

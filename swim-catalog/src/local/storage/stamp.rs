@@ -4,6 +4,7 @@ use std::fs;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
+use swim_cluster::internal::run::boot_id;
 
 /// A moment in one boot of the host. It has two clocks, because the wall clock can be set, and the
 /// uptime stands still in the snapshot of a virtual machine.
@@ -26,7 +27,7 @@ impl Stamp {
 
     /// Returns `None` if the system does not identify its boots.
     pub(super) fn now(epoch: Option<u32>) -> Option<Self> {
-        let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned();
+        let boot = boot_id()?;
         let uptime = fs::read_to_string("/proc/uptime").ok()?.split('.').next()?.parse().ok()?;
         Some(Self { boot, epoch, uptime, at: unix_millis() })
     }

@@ -12,7 +12,7 @@ use crate::support::encryption::{
 use crate::support::{Raw, alive, builder, cluster_of, options, state, until};
 use swim_cluster::keys::{Keyring, Keys, KeysError, Mode, read_private, write_private};
 use swim_cluster::{BroadcastError, EventItem, Node, Query};
-use swim_core::{GossipMessage, MemberState, Notice, Said, Stamp, UserNotice, UserQuery};
+use swim_core::{GossipMessage, Hop, MemberState, Notice, Said, Stamp, UserNotice, UserQuery};
 use swim_transport::Network;
 use tempfile::TempDir;
 use tokio::time::sleep;
@@ -334,7 +334,7 @@ async fn plaintext_packet_cannot_change_keys() {
         (query.origin, query.payload) = ("raw".into(), request.into_bytes());
         let said = Said::Whole(UserNotice::Query(query.into()));
         let stamp = Stamp { ltime: number, id: number };
-        let notices = vec![Notice { stamp, after: [].into(), said }];
+        let notices = vec![Notice { stamp, after: [].into(), said, hop: Hop::default() }];
         raw.send(1, &[GossipMessage::Notices { notices: notices.clone() }]);
         raw.ask(1, &[GossipMessage::Notices { notices }]).await;
     }

@@ -3,6 +3,7 @@
 mod bursts;
 mod handlers;
 mod lost_answers;
+mod restarts;
 mod slow_readers;
 mod streams;
 mod streams_only;

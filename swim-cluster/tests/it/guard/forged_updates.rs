@@ -9,8 +9,8 @@ use crate::support::{Raw, addr, cluster, sized};
 use bytes::BytesMut;
 use proptest::prelude::*;
 use swim_core::{
-    Accusation, Digest, GossipMessage, Member, MemberState, MemberUpdate, Notice, Recent, Said,
-    Stamp, UserEvent, UserNotice,
+    Accusation, Digest, GossipMessage, Hop, Member, MemberState, MemberUpdate, Notice, Recent,
+    Said, Stamp, UserEvent, UserNotice,
 };
 use swim_transport::{Network, Transport};
 use swim_wire::{Codec as _, ProtobufCodec};
@@ -74,7 +74,7 @@ fn record() -> impl Strategy<Value = Member> {
 fn event(ltime: u64, id: u64, origin: &str, len: usize) -> Notice<UserNotice> {
     let event = UserEvent { origin: origin.into(), name: "e".into(), payload: vec![7; len] };
     let said = Said::Whole(UserNotice::Event(event.into()));
-    Notice { stamp: Stamp { ltime, id }, after: [].into(), said }
+    Notice { stamp: Stamp { ltime, id }, after: [].into(), said, hop: Hop::default() }
 }
 
 fn message() -> impl Strategy<Value = GossipMessage> {

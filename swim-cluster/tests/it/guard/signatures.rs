@@ -9,8 +9,8 @@ use crate::support::{Raw, addr, alive, cluster_of, member, over, state};
 use swim_cluster::diagnostics::Counters;
 use swim_cluster::{EventItem, EventStream, Node, Query, QueryItem, Reply};
 use swim_core::{
-    EventKind, GossipMessage, Member, MemberState, MemberUpdate, Notice, Said, Signature, Signed,
-    Stamp, UserEvent, UserNotice, UserQuery,
+    EventKind, GossipMessage, Hop, Member, MemberState, MemberUpdate, Notice, Said, Signature,
+    Signed, Stamp, UserEvent, UserNotice, UserQuery,
 };
 use swim_transport::{Faulty, Network};
 use tokio::time::{sleep, timeout};
@@ -74,7 +74,7 @@ pub(crate) fn text(fields: &[&[u8]]) -> Vec<u8> {
 pub(crate) fn event(id: u64, origin: &str, name: &str) -> Notice<UserNotice> {
     let event = UserEvent { origin: origin.into(), name: name.into(), payload: b"?".to_vec() };
     let said = Said::Whole(UserNotice::Event(event.into()));
-    Notice { stamp: Stamp { ltime: 5, id }, after: [].into(), said }
+    Notice { stamp: Stamp { ltime: 5, id }, after: [].into(), said, hop: Hop::default() }
 }
 
 /// Returns the message with an event, and the one with the signature of `author` under it.

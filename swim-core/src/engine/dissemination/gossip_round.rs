@@ -111,8 +111,8 @@ impl<P: Profile> Engine<P> {
                 self.send_one_datagram(target, &mut last, out);
                 last.bytes_left
             };
-            let room = self.notifier(out).room_for_events(bytes_left);
-            self.notifier(out).gossip_events(Dest::Member(target), room);
+            let room = self.notifier(out).room_for_events(now, bytes_left);
+            self.notifier(out).gossip_events(now, Dest::Member(target), room);
         }
         self.gossiper(out).compare_for_burst();
         if self.dissemination.queue.heap.is_empty() {

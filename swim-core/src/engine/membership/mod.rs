@@ -15,6 +15,7 @@ pub(crate) mod reconnect;
 pub(crate) mod records;
 pub(crate) mod refutation;
 mod replacement;
+mod restarts;
 pub(crate) mod tombstones;
 
 use absence::Absence;
@@ -25,6 +26,7 @@ use leave::Leave;
 use name_conflict::NameConflicts;
 use reconnect::Reconnect;
 use replacement::OwnName;
+use restarts::Restarts;
 use tombstones::Tombstones;
 
 use super::context::Context;
@@ -42,6 +44,7 @@ pub(crate) struct Membership<A> {
     pub(crate) reconnect: Reconnect<A>,
     pub(crate) name_conflicts: NameConflicts<A>,
     pub(crate) own_name: OwnName,
+    pub(crate) restarts: Restarts,
     pub(crate) incarnation_limit: IncarnationLimit,
     pub(crate) last_refutation: Time,
     pub(crate) absence: Absence,
@@ -62,6 +65,7 @@ impl<A: Copy + PartialEq> Membership<A> {
             reconnect: Reconnect::new(),
             name_conflicts: NameConflicts::new(),
             own_name: OwnName::default(),
+            restarts: Restarts::default(),
             incarnation_limit: IncarnationLimit::new(boot_epoch),
         }
     }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use crate::engine::min_max_heap::Handle;
 use crate::event_envelope::{Body, Notice, Stamp};
-use crate::time::Time;
+use crate::time::{Time, micros};
 
 /// Maximum number of event IDs in the archive.
 const MAX_IDS: usize = 32_768;
@@ -33,10 +33,22 @@ pub(super) const MAX_BURST_BYTES: usize = 32 << 20;
 pub(crate) struct ArchivedEvent<B> {
     /// The event with its body; `None` after the body was dropped.
     pub(crate) notice: Option<Notice<B>>,
+    /// The uptime of this node at which the event had the age that its notice states, in µs.
+    arrived: u64,
+    /// True for a query that this node has sent, in any of its runs.
+    pub(super) is_own_query: bool,
     /// Place in the queue while the event waits to be gossiped.
     pub(crate) queued: Option<Handle>,
     /// Number of predecessors that the event waits for; 0 once it is delivered.
     pub(crate) missing: u8,
+}
+
+impl<B: Body> ArchivedEvent<B> {
+    /// Returns the age at this node's `uptime`; `None` without a body.
+    pub(super) fn age(&self, uptime: Duration) -> Option<Duration> {
+        let kept = uptime.saturating_sub(Duration::from_micros(self.arrived));
+        Some(self.notice.as_ref()?.hop.age().unwrap_or_default().saturating_add(kept))
+    }
 }
 
 /// The events by their IDs.
@@ -106,12 +118,24 @@ impl<B: Body> Archive<B> {
         }
     }
 
-    pub(crate) fn insert(&mut self, now: Time, notice: Notice<B>) {
+    /// Returns the age of an event that still has its body, at this node's `uptime`.
+    pub(super) fn age(&self, stamp: Stamp, uptime: Duration) -> Option<Duration> {
+        self.get(stamp)?.age(uptime)
+    }
+
+    pub(super) fn insert(
+        &mut self,
+        now: Time,
+        uptime: Duration,
+        notice: Notice<B>,
+        is_own_query: bool,
+    ) {
         let stamp = notice.stamp;
         self.bytes += OVERHEAD + notice.body_len();
         self.arrivals.push_back((now, stamp));
-        self.entries
-            .insert(stamp, ArchivedEvent { notice: Some(notice), queued: None, missing: 0 });
+        let (notice, arrived) = (Some(notice), micros(uptime));
+        let entry = ArchivedEvent { notice, arrived, is_own_query, queued: None, missing: 0 };
+        self.entries.insert(stamp, entry);
         debug_assert!(self.entries.len() <= MAX_IDS && self.arrivals.len() <= self.entries.len());
     }
 
@@ -190,6 +214,11 @@ impl<B: Body> Archive<B> {
             self.begin = self.begin.max(self.floor);
             self.floor = self.floor.min(clock);
         }
+    }
+
+    /// Lowers the floor of a new archive, so that the events above `clock` are fetched.
+    pub(super) fn reopen(&mut self, clock: u64) {
+        self.floor = self.floor.min(clock);
     }
 
     /// Raises the floor to `clock`, so that unknown events up to that time are not delivered.

@@ -10,7 +10,7 @@ use super::Notifier;
 use super::archive::{MAX_BODIES, MAX_BURST_BODIES, MAX_BURST_BYTES, MAX_BYTES, OVERHEAD};
 use crate::engine::output::{Output, Profile};
 use crate::error::EventError;
-use crate::event_envelope::{Body, Notice, Said, Stamp};
+use crate::event_envelope::{Body, Notice, Stamp};
 use crate::time::Time;
 
 /// Bytes of the windows of all members together. The archive has earlier events too.
@@ -120,7 +120,12 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
 
     /// Delivers an event to this node's user, and keeps it for a later window. Fails if too much
     /// waits. The clock does not advance, because other members must not learn of the event yet.
-    pub(super) fn add_to_backlog(&mut self, id: u64, body: P::Body) -> Result<Stamp, EventError> {
+    pub(super) fn add_to_backlog(
+        &mut self,
+        now: Time,
+        id: u64,
+        body: P::Body,
+    ) -> Result<Stamp, EventError> {
         let backlog = &self.user_events.backlog;
         let waiting = backlog.count() + self.user_events.queue.len();
         if waiting >= MAX_BODIES || backlog.bytes + body.wire_len() > MAX_BYTES {
@@ -130,7 +135,7 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
         let stamp = Stamp { ltime: self.event_time_after(latest), id };
         self.user_events.backlog.bytes += body.wire_len();
         self.user_events.backlog.events.push_back((stamp, body.clone()));
-        self.publish_events(&[Notice { stamp, after: [].into(), said: Said::Whole(body) }]);
+        self.publish_events(now, &[Notice::own(stamp, [].into(), body)]);
         Ok(stamp)
     }
 

@@ -5,6 +5,7 @@
 
 use super::Notifier;
 use super::UserEvents;
+use super::age::Aging;
 use crate::engine::dissemination::broadcast_queue::{MOST_SENT, Priority, RECEIVED, Urgency};
 use crate::engine::dissemination::gossip_round::GATHER;
 use crate::engine::dissemination::piggyback::MISFITS;
@@ -120,8 +121,8 @@ fn gcd(a: usize, b: usize) -> usize {
 }
 
 /// Returns an event as it is gossiped: without its body if it takes more than `max_len` bytes.
-fn gossip_form<B: Body>(notice: &Notice<B>, max_len: usize) -> Notice<B> {
-    if wire_size::notice(notice) <= max_len { notice.clone() } else { notice.announced() }
+fn gossip_form<B: Body>(notice: Notice<B>, max_len: usize) -> Notice<B> {
+    if wire_size::notice(&notice) <= max_len { notice } else { notice.announced() }
 }
 
 impl<B: Body> UserEvents<B> {
@@ -169,7 +170,13 @@ impl<B: Body> UserEvents<B> {
 
     /// Takes the next events that fit into `room` bytes, and counts each as sent. Bodies of events
     /// above `max_len` bytes are left out. Call [`requeue_taken`](Self::requeue_taken) afterwards.
-    fn next_batch(&mut self, room: usize, max_len: usize, limit: u32) -> &[Notice<B>] {
+    fn next_batch(
+        &mut self,
+        aging: Aging<'_>,
+        room: usize,
+        max_len: usize,
+        limit: u32,
+    ) -> &[Notice<B>] {
         self.queue.batch.clear();
         let mut left = room.saturating_sub(wire_size::NOTICES);
         let mut misfits = 0;
@@ -177,7 +184,7 @@ impl<B: Body> UserEvents<B> {
             let Some((priority, event)) = self.queue.heap.pop() else { break };
             let Some(entry) = self.archive.get_mut(event.stamp) else { continue };
             entry.queued = None;
-            let Some(notice) = &entry.notice else { continue };
+            let Some(notice) = aging.of(entry) else { continue };
             let notice = gossip_form(notice, max_len);
             let len = wire_size::notice(&notice);
             if len > left {
@@ -204,13 +211,6 @@ impl<B: Body> UserEvents<B> {
         if self.queue.heap.is_empty() {
             self.checks = CHECKS;
         }
-    }
-
-    /// Returns the bytes that the next event takes; 0 if none waits.
-    fn next_len(&self, max_len: usize) -> usize {
-        let Some((_, event)) = self.queue.heap.peek() else { return 0 };
-        let Some(notice) = self.archive.notice(event.stamp) else { return 0 };
-        wire_size::notice(&gossip_form(notice, max_len))
     }
 
     pub(crate) fn has_waiting(&self) -> bool {
@@ -275,7 +275,7 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
     fn send_to_useful_relay(&mut self, now: Time, stamp: Stamp) {
         if self.user_events.queue.len() <= FEW
             && let Some(relay) = self.detection.useful_relay(self.cx, now)
-            && let Some(notice) = self.user_events.archive.notice(stamp)
+            && let Some(notice) = self.to_pass_on(now, stamp)
         {
             let notice = gossip_form(notice, self.max_gossiped_len());
             self.transmit_notices(Dest::Member(relay), NoticeMessage::Tell(&[notice]));
@@ -292,10 +292,11 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
 
     /// Sends the next events that fit into `room` bytes. Returns false if there were none. The
     /// events stay out of the queue until `requeue_taken` is called.
-    fn send_batch(&mut self, to: Dest<P::Address>, room: usize) -> bool {
+    fn send_batch(&mut self, now: Time, to: Dest<P::Address>, room: usize) -> bool {
         let limit = self.event_retransmit_weight();
         let max_len = self.max_gossiped_len();
-        let batch = self.user_events.next_batch(room, max_len, limit);
+        let aging = Aging { uptime: self.user_events.ages.uptime(now), queries: self.queries };
+        let batch = self.user_events.next_batch(aging, room, max_len, limit);
         if batch.is_empty() {
             return false;
         }
@@ -305,17 +306,20 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
     }
 
     /// Gossips the events that fit beside other messages into one datagram.
-    pub(crate) fn gossip_events(&mut self, to: Dest<P::Address>, room: usize) {
+    pub(crate) fn gossip_events(&mut self, now: Time, to: Dest<P::Address>, room: usize) {
         if self.user_events.has_waiting() {
-            self.send_batch(to, room);
+            self.send_batch(now, to, room);
             self.user_events.requeue_taken();
         }
     }
 
     /// Returns the room for events if the updates in a datagram left `left` bytes free. If the next
     /// event does not fit there, events get a separate datagram.
-    pub(crate) fn room_for_events(&self, left: usize) -> usize {
-        let next = self.user_events.next_len(self.max_gossiped_len());
+    pub(crate) fn room_for_events(&self, now: Time, left: usize) -> usize {
+        let next =
+            self.user_events.queue.heap.peek().and_then(|(_, it)| self.to_pass_on(now, it.stamp));
+        let next =
+            next.map_or(0, |it| wire_size::notice(&gossip_form(it, self.max_gossiped_len())));
         if wire_size::NOTICES + next <= left { left } else { self.room_beside(0).bytes }
     }
 
@@ -348,7 +352,7 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
         *early_rounds = early_rounds.saturating_sub(1);
         let room = self.room_beside(0).bytes;
         for &target in targets.iter() {
-            self.send_batches(target, room);
+            self.send_batches(now, target, room);
             self.offer_events(now, target);
         }
         self.arm_spread(now);
@@ -359,9 +363,9 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
     ///
     /// Each datagram takes its events out of the queue, so that the next datagram has others. They
     /// return for the next member, unless they have reached the retransmit limit.
-    fn send_batches(&mut self, target: MemberIdx, room: usize) {
+    fn send_batches(&mut self, now: Time, target: MemberIdx, room: usize) {
         for _ in 0..MAX_DATAGRAMS {
-            let sent = self.send_batch(Dest::Member(target), room);
+            let sent = self.send_batch(now, Dest::Member(target), room);
             if !sent {
                 break;
             }

@@ -2,7 +2,7 @@
 
 use super::id;
 use super::lone::Lone;
-use swim_core::{GossipMessage, Notice, Recent, Said, Stamp, UserEvent, UserNotice};
+use swim_core::{GossipMessage, Hop, Notice, Recent, Said, Stamp, UserEvent, UserNotice};
 
 pub(crate) fn stamp(number: u64) -> Stamp {
     Stamp { ltime: number, id: number }
@@ -12,7 +12,7 @@ pub(crate) fn stamp(number: u64) -> Stamp {
 pub(crate) fn event(number: u64, bytes: usize) -> Notice<UserNotice> {
     let event = UserEvent { origin: id(2), name: "x".into(), payload: vec![0; bytes] };
     let said = Said::Whole(UserNotice::Event(event.into()));
-    Notice { stamp: stamp(number), after: [].into(), said }
+    Notice { stamp: stamp(number), after: [].into(), said, hop: Hop::default() }
 }
 
 pub(crate) fn after(number: u64, before: u64) -> Notice<UserNotice> {

@@ -6,6 +6,7 @@ mod fetch;
 mod forged_times;
 mod gossip;
 mod join;
+mod late;
 mod load;
 mod query;
 mod repair;

@@ -57,7 +57,9 @@ impl Env {
             actions: Vec::new(),
             events: VecDeque::new(),
         };
+        env.protocol.track_arrivals();
         if let Some(stored) = &config.stored {
+            env.protocol.resume_events(stored.events.clone());
             env.unlisted.restore(stored, &env.allowed, env.protocol.tolerated_pause());
         }
         env.paths.links.is_enabled = announcement::has(env.protocol.local_record(), LINKS);

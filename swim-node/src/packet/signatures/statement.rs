@@ -188,7 +188,7 @@ mod tests {
     use std::collections::HashSet;
     use std::time::Duration;
 
-    use swim_core::Stamp;
+    use swim_core::{Hop, Stamp};
 
     use super::*;
 
@@ -208,8 +208,12 @@ mod tests {
         let first = UserQuery { origin: "n1".into(), ..UserQuery::new("where") };
         let text = |query: UserQuery, ltime, after: &[Stamp], cluster| {
             let body = Said::Whole(UserNotice::Query(query.into()));
-            let envelope =
-                Notice { stamp: Stamp { ltime, id: 7 }, after: after.into(), said: body };
+            let envelope = Notice {
+                stamp: Stamp { ltime, id: 7 },
+                after: after.into(),
+                said: body,
+                hop: Hop::default(),
+            };
             Statement::of_event(&envelope).expect("a query").text(cluster)
         };
         let pair = |key: &str, pattern: &str| vec![(key.to_owned(), pattern.to_owned())];

@@ -1,6 +1,6 @@
 //! `Notices`: user events and queries that are gossiped to all members.
 
-use swim_core::{Notice, Said, Stamp, UserNotice};
+use swim_core::{Hop, Notice, Said, Stamp, UserNotice};
 
 use super::{event_ids, query, user_event};
 use crate::error::DecodeError;
@@ -41,6 +41,7 @@ fn one_len(notice: &Notice<UserNotice>) -> usize {
         + varint_len(field::LTIME, stamp.ltime)
         + event_ids::after_len(AFTER, &notice.after, stamp.ltime)
         + said
+        + notice.hop.age_ms.map_or(0, |age| varint_field_len(field::AGE, age.into()))
 }
 
 fn put_one(notice: &Notice<UserNotice>, packet: &mut Out<'_>) {
@@ -60,6 +61,9 @@ fn put_one(notice: &Notice<UserNotice>, packet: &mut Out<'_>) {
             put_header(field::QUERY, query::len(query), packet);
             query::put(query, packet);
         }
+    }
+    if let Some(age) = notice.hop.age_ms {
+        put_key_and_number(field::AGE, age.into(), packet);
     }
 }
 
@@ -90,6 +94,7 @@ fn decode_one(
 ) -> Result<Option<Notice<UserNotice>>, DecodeError> {
     let (mut stamp, mut said, mut unknown) = (Stamp::default(), None, 0);
     let (mut after, mut lag) = (Column::default(), Column::default());
+    let mut hop = Hop::default();
     for field in Fields::of("notice", body) {
         let field = field?;
         match field.number {
@@ -97,6 +102,7 @@ fn decode_one(
             field::LTIME => stamp.ltime = field.uint64("ltime")?,
             field::AFTER => after.add("after", Number::Fixed64, &field)?,
             field::LAG => lag.add("lag", Number::Varint, &field)?,
+            field::AGE => hop.age_ms = Some(field.uint32("age")?),
             number => match SaidKind::from_number(number) {
                 Some(kind) => {
                     if said.replace((kind, field)).is_some() {
@@ -113,7 +119,7 @@ fn decode_one(
     };
     tally.decoded.skipped_fields += unknown;
     let after = event_ids::decode_after([&after, &lag], stamp.ltime, tally)?;
-    Ok(Some(Notice { stamp, after, said: decode_said(kind, &said, tally)? }))
+    Ok(Some(Notice { stamp, after, said: decode_said(kind, &said, tally)?, hop }))
 }
 
 fn decode_said(

@@ -279,6 +279,7 @@ fn notice(it: &Notice<UserNotice>) -> v1::Notice {
         after: it.after.iter().map(|stamp| stamp.id).collect(),
         lag: it.after.iter().map(|stamp| it.stamp.ltime - stamp.ltime).collect(),
         said: Some(said),
+        age: it.hop.age_ms,
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use swim_core::{GossipAction, GossipMessage, Notice, Said, Stamp, UserEvent, UserNotice};
+use swim_core::{GossipAction, GossipMessage, Hop, Notice, Said, Stamp, UserEvent, UserNotice};
 
 use crate::choices::{self, addr, coordinate, decline, id, member, update};
 use crate::source::Source;
@@ -117,7 +117,12 @@ fn complete_events(stamps: &[Stamp], source: &mut Source<'_>) -> GossipMessage {
         let payload = vec![0; source.below(256) * 12];
         let event = UserEvent { origin: id(1), name: "x".to_owned(), payload };
         let said = Said::Whole(UserNotice::Event(event.into()));
-        Notice { stamp: *stamp, after: source.list(3, choices::stamp).into(), said }
+        Notice {
+            stamp: *stamp,
+            after: source.list(3, choices::stamp).into(),
+            said,
+            hop: Hop::default(),
+        }
     };
     GossipMessage::Notices { notices: stamps.iter().take(6).map(event).collect() }
 }

@@ -19,7 +19,7 @@ def check(facts: Facts) -> Iterator[Violation]:
     for event in events:
         own = [it for it in deliveries if (it.origin, it.payload) == (event.agent, event.payload)]
         yield from _check_arrival(facts, event, own)
-        yield from _check_repetitions(facts, own)
+        yield from _check_repetitions(own)
         if own:
             yield from _check_order(facts, own[0], event, deliveries)
     # An error is no refusal if the agent may have been unable to answer.
@@ -71,13 +71,12 @@ def _check_arrival(facts: Facts, event: Event, own: list[Delivery]) -> Iterator[
             yield Violation("event missing", event.at, deadline, sender, agent, text, agent)
 
 
-def _check_repetitions(facts: Facts, own: list[Delivery]) -> Iterator[Violation]:
-    """The manual allows a repetition after a restart."""
-    latest: dict[str, float] = {}
+def _check_repetitions(own: list[Delivery]) -> Iterator[Violation]:
+    agents: set[str] = set()
     for it in own:
-        if it.agent in latest and not _has_restarted(facts, it.agent, latest[it.agent], it.at):
+        if it.agent in agents:
             yield _wrong_event(it, "for a second time")
-        latest[it.agent] = it.at
+        agents.add(it.agent)
 
 
 def _check_order(

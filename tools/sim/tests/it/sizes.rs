@@ -16,8 +16,8 @@ use swim_core::engine::{
     Accusers, DigestRef, MemberIdx, Message, NoticeMessage, Outgoing, Removal, Rumor,
 };
 use swim_core::{
-    Accusation, Digest, GossipMessage, Member, MemberId, MemberState, MemberUpdate, Notice, Recent,
-    Said, Stamp, UserEvent, UserNotice,
+    Accusation, Digest, GossipMessage, Hop, Member, MemberId, MemberState, MemberUpdate, Notice,
+    Recent, Said, Stamp, UserEvent, UserNotice,
 };
 use swim_sim::size;
 use swim_wire::{Codec, ProtobufCodec};
@@ -150,7 +150,7 @@ fn user_notice(notice: &Notice<u32>) -> Option<Notice<UserNotice>> {
         Said::Announced(len) => Said::Announced(len),
         Said::Whole(bytes) => Said::Whole(body(bytes)?),
     };
-    Some(Notice { stamp: notice.stamp, after: notice.after.clone(), said })
+    Some(Notice { stamp: notice.stamp, after: notice.after.clone(), said, hop: Hop::default() })
 }
 
 fn notice_message(me: MemberIdx, message: &NoticeMessage<'_, u32>) -> Option<GossipMessage> {
@@ -296,7 +296,7 @@ fn notice() -> impl Strategy<Value = Notice<u32>> {
     ];
     (stamp(), vec((1..10u64, any::<u64>()), 0..=8), said).prop_map(|(stamp, after, said)| {
         let before = |(lag, id)| Stamp { ltime: stamp.ltime - lag, id };
-        Notice { stamp, after: after.into_iter().map(before).collect(), said }
+        Notice { stamp, after: after.into_iter().map(before).collect(), said, hop: Hop::default() }
     })
 }
 

@@ -71,7 +71,7 @@ impl<P: Profile> Engine<P> {
         let place = open.unwrap_or_else(|| self.prober(out).open_timed_probe(now, to));
         let seq = self.detection.probes[place].seq;
         self.cx.transmit(Dest::Member(to), Message::Ping { seq }, out);
-        let carried_updates = self.piggyback_on_ping(to, out);
+        let carried_updates = self.piggyback_on_ping(now, to, out);
         if open.is_some() {
             self.prober(out).keep_timeout(place);
         } else if self.prober(out).needs_both_paths(to) {
@@ -82,6 +82,7 @@ impl<P: Profile> Engine<P> {
 
     pub(crate) fn handle_ping<O: Output<P>>(
         &mut self,
+        now: Time,
         source: &Source<P::Address>,
         seq: u64,
         out: &mut O,
@@ -95,7 +96,7 @@ impl<P: Profile> Engine<P> {
         // member's own address.
         if self.has_gossip() && source.address == self.cx.table.address(member) {
             let used = wire_size::PROBE + coordinate.map_or(0, |_| wire_size::COORDINATE);
-            self.piggyback_on_ack(Dest::Address(source.address), used, out);
+            self.piggyback_on_ack(now, Dest::Address(source.address), used, out);
         }
     }
 }
