@@ -78,11 +78,36 @@ pub struct Hop {
     /// Milliseconds since the origin has sent the event, without the time on the network. A
     /// receiver needs them to tell a late query from a new one. Releases before 0.13.0 state none.
     pub age_ms: Option<u32>,
+    /// Set on the last event of a message that travels along the tree.
+    #[doc(hidden)]
+    pub label: Option<Label>,
+}
+
+/// Marks a message as a batch of the tree, or as the confirmation of one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Label {
+    /// A hash of the sender's tree and of the batch's event IDs.
+    pub token: u32,
+    /// The sender's time. A confirmation repeats it, and so measures the round trip.
+    pub sent: u16,
+    /// The direction of the message.
+    pub leg: Leg,
+}
+
+/// The direction of a message in the tree. The numbers are those of the schema.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Leg {
+    /// The receiver passes the events on to its children.
+    Down = 0,
+    /// The receiver also passes them on towards the other members.
+    Up = 1,
+    /// The sender has all events of the batch.
+    Confirmation = 2,
 }
 
 impl Hop {
     pub(crate) fn with_age(age: Duration) -> Self {
-        Self { age_ms: Some(u32::try_from(age.as_millis()).unwrap_or(u32::MAX)) }
+        Self { age_ms: Some(u32::try_from(age.as_millis()).unwrap_or(u32::MAX)), label: None }
     }
 
     pub(crate) fn age(self) -> Option<Duration> {

@@ -115,7 +115,11 @@ pub fn notice<B: Body>(notice: &Notice<B>) -> usize {
         Said::Announced(len) => KEY + varint(*len as u64),
     };
     let age = notice.hop.age_ms.map_or(0, |age| KEY + varint(age.into()));
-    text(KEY + FIXED64 + uint(stamp.ltime) + after + said + age)
+    let label = notice
+        .hop
+        .label
+        .map_or(0, |it| KEY + varint(it.token.into()) + uint(it.sent.into()) + uint(it.leg as u64));
+    text(KEY + FIXED64 + uint(stamp.ltime) + after + said + age + label)
 }
 
 /// Returns the bytes of a message's two headers: one in the packet, and one for its kind, which has

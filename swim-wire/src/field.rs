@@ -152,6 +152,9 @@ pub(crate) mod notice {
     pub(crate) const EVENT: u32 = 6; // Event
     pub(crate) const QUERY: u32 = 7; // Query
     pub(crate) const AGE: u32 = 8; // optional uint32
+    pub(crate) const TOKEN: u32 = 9; // optional uint32
+    pub(crate) const SENT: u32 = 10; // uint32
+    pub(crate) const LEG: u32 = 11; // uint32
     #[derive(Debug, Clone, Copy)]
     pub(crate) enum Said {
         Announced,

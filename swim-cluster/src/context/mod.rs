@@ -41,6 +41,8 @@ pub(crate) struct NodeContext {
     pub(crate) data_dir: DataDir,
     /// `None` without a data directory.
     pub(crate) event_record: Option<EventRecord>,
+    /// The turn among the callers that wait for room for an event.
+    pub(crate) event_senders: tokio::sync::Mutex<()>,
     pub(crate) allow: Vec<Subnet>,
     pub(crate) max_members: usize,
     /// Whether the settings allow watches.

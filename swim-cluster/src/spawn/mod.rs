@@ -267,6 +267,7 @@ async fn assemble(
         run,
         data_dir,
         event_record,
+        event_senders: tokio::sync::Mutex::default(),
         allow: config.allow.clone(),
         max_members: config.max_members,
         crash_evidence: config.crash_evidence,

@@ -32,6 +32,11 @@ pub trait Profile: Default + PartialEq {
     fn is_degraded(&self) -> bool {
         false
     }
+    /// A hash of the member's zone. Few copies of an event cross between zones.
+    #[doc(hidden)]
+    fn zone(&self) -> u32 {
+        0
+    }
     /// Returns the profile with or without the degraded mark; `None` if it has no room for the
     /// mark.
     fn marked(&self, degraded: bool) -> Option<Self> {

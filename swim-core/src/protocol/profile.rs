@@ -75,6 +75,11 @@ impl Profile for MemberProfile {
         self.member().is_some_and(MemberRecord::is_degraded)
     }
 
+    fn zone(&self) -> u32 {
+        let zone = self.member().and_then(|member| member.metadata.get("zone"));
+        zone.map_or(0, |zone| mix(fnv(FNV_BASIS, zone.as_bytes())) as u32)
+    }
+
     fn marked(&self, degraded: bool) -> Option<Self> {
         let mut member = self.member()?.member().clone();
         if degraded {

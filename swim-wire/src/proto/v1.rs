@@ -309,6 +309,18 @@ pub struct Notice {
     /// The origin states 2^32 - 1 for a query of over 5 s that it has closed. Not signed.
     #[prost(uint32, optional, tag = "8")]
     pub age: ::core::option::Option<u32>,
+    /// The label of a message along the tree, on its last notice: a hash of the sender's tree and of
+    /// the event IDs in the message. Not signed.
+    #[prost(uint32, optional, tag = "9")]
+    pub token: ::core::option::Option<u32>,
+    /// With `token`: the time of sending, in 128 microseconds modulo 2^16.
+    #[prost(uint32, tag = "10")]
+    pub sent: u32,
+    /// With `token`: 0 the message goes down the tree, 1 it goes up, 2 it confirms the message with
+    /// this `token` and `sent`, and only announces that one's last event. Receivers ignore the label
+    /// if it has another number.
+    #[prost(uint32, tag = "11")]
+    pub leg: u32,
     #[prost(oneof = "notice::Said", tags = "5, 6, 7")]
     pub said: ::core::option::Option<notice::Said>,
 }

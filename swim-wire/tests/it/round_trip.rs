@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use prost::Message;
+use swim_core::internal::{Label, Leg};
 use swim_core::{GossipMessage, Hop, Notice, Said, Stamp, UserEvent, UserNotice};
 use swim_wire::{Codec, FrameError, decode_frame_header, encode_frame_header};
 
@@ -120,10 +121,16 @@ fn frame_of_4_gib_is_rejected() {
 }
 
 #[test]
-fn age_of_an_event_arrives_or_stays_unknown() {
-    for age_ms in [None, Some(0), Some(128), Some(u32::MAX)] {
+fn age_and_label_arrive_or_stay_unknown() {
+    let label = |token, sent, leg| Some(Label { token, sent, leg });
+    for (age_ms, label) in [
+        (None, None),
+        (Some(0), label(0, 0, Leg::Down)),
+        (Some(128), label(u32::MAX, u16::MAX, Leg::Up)),
+        (Some(u32::MAX), label(7, 128, Leg::Confirmation)),
+    ] {
         let (stamp, mut hop) = (Stamp { ltime: 1, id: 1 }, Hop::default());
-        hop.age_ms = age_ms;
+        (hop.age_ms, hop.label) = (age_ms, label);
         let notices = vec![Notice { stamp, after: [].into(), said: Said::Announced(9), hop }];
         let sent = [GossipMessage::Notices { notices }];
         assert_eq!(decode(&packet(&sent)).unwrap().0, sent);

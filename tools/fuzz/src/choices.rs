@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use swim_core::internal::{Label, Leg};
 use swim_core::{
     Accusation, Coordinate, Decline, Digest, GossipMessage, Hop, Member, MemberId, MemberState,
     MemberUpdate, Notice, Reachability, Recent, Said, Signature, Signed, Stamp, UnreachedReason,
@@ -100,7 +101,17 @@ fn notice(source: &mut Source<'_>) -> Notice<UserNotice> {
             Said::Whole(UserNotice::Event(event.into()))
         }
     };
-    Notice { stamp: stamp(source), after: source.list(12, stamp).into(), said, hop: Hop::default() }
+    Notice { stamp: stamp(source), after: source.list(12, stamp).into(), said, hop: hop(source) }
+}
+
+pub(crate) fn hop(source: &mut Source<'_>) -> Hop {
+    let mut hop = Hop::default();
+    hop.age_ms = source.flag().then(|| source.number() as u32);
+    if let Some(&leg) = [Leg::Down, Leg::Up, Leg::Confirmation].get(source.below(8)) {
+        hop.label =
+            Some(Label { token: source.number() as u32, sent: source.number() as u16, leg });
+    }
+    hop
 }
 
 pub(crate) fn decline(source: &mut Source<'_>) -> Decline {

@@ -164,7 +164,10 @@ fn command(node: &mut NodeCore, now: Instant, source: &mut Source<'_>) {
             let payload = vec![0; 16 * source.below(256)];
             _ = node.request(now, &format!("n{other}"), ("echo", &payload), 5 * SECOND);
         }
-        1..=3 => _ = node.send_event(now, "e".to_owned(), vec![0; 8 * source.below(256)]),
+        1 | 2 => _ = node.send_event(now, "e".to_owned(), vec![0; 8 * source.below(256)]),
+        // A burst fills several batches of the tree.
+        3 => (0..source.below(64))
+            .for_each(|_| _ = node.send_event(now, "e".to_owned(), vec![0; 64])),
         4..=6 => _ = node.start_query(now, UserQuery::new("q")),
         7 | 8 => _ = node.change_metadata(now, [("k".to_owned(), "v".repeat(other))].into(), &[]),
         9 => {

@@ -18,6 +18,8 @@ use crate::payload::PayloadBody;
 
 /// Longest wait for the join. It outlasts the 10 s after which a seed starts the cluster.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(12);
+/// Longest wait for room, while the cluster is behind with earlier events.
+const ROOM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Body of `POST /v1/event`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -49,7 +51,7 @@ pub struct SentBody {
 pub(crate) fn describe() -> Operation {
     let operation = Operation::new("events", "sendEvent", "Send a user event to all members")
         .large_body::<EventRequest>()
-        .json::<SentBody>("The event is queued for gossip.");
+        .json::<SentBody>("The event is queued. The request waits up to 5 seconds for room.");
     with_broadcast_errors(operation)
         .error(503, "The agent has not joined its cluster within 12 seconds. Nothing was sent.")
 }
@@ -64,7 +66,7 @@ pub(super) fn with_broadcast_errors(operation: Operation) -> Operation {
         .error(503, "Too many events and queries are waiting. Nothing was sent.")
 }
 
-/// Responds when the event has been queued for gossip. An event that waited in the node for the
+/// Responds when the event has been queued. An event that waited in the node for the
 /// join could still be lost, so the request waits instead.
 pub(crate) async fn send(
     State(admin): Shared,
@@ -73,7 +75,9 @@ pub(crate) async fn send(
     let body = PayloadBody { payload, payload_base64 };
     let payload = body.bytes().map_err(ApiError::bad_request)?;
     let bytes = payload.len();
-    if !send_event_after_join(&admin.node, name.clone(), payload, JOIN_TIMEOUT).await? {
+    if !send_event_after_join(&admin.node, name.clone(), payload, JOIN_TIMEOUT, ROOM_TIMEOUT)
+        .await?
+    {
         return Err(ApiError::busy(
             "not sent, because this agent has not joined its cluster: `swim ready` has the cause, \
              and `swim join ADDRESS` joins through any running member",

@@ -8,4 +8,5 @@ mod slow_readers;
 mod streams;
 mod streams_only;
 mod transfer;
+mod tree;
 mod user_events;

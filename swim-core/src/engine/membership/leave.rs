@@ -88,6 +88,7 @@ impl<P: Profile> Engine<P> {
         self.notifier(out).flush_backlog(now);
         self.notifier(out).end_delay(now);
         self.notifier(out).send_buffered_events(now);
+        self.notifier(out).abandon_links(now);
         let me = self.cx.table.me;
         let cause = Cause { by: Some(me), reason: Reason::OwnWord };
         let incarnation = self.incarnation();

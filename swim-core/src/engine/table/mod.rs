@@ -5,6 +5,7 @@ pub(crate) mod probe_order;
 pub(crate) mod probe_schedule;
 pub(crate) mod rtt;
 pub(crate) mod sample;
+pub(crate) mod tree_order;
 pub(crate) mod unconfirmed;
 pub(crate) mod view_hash;
 
@@ -14,6 +15,7 @@ use neighbours::Neighbours;
 use probe_order::ProbeOrder;
 use probe_schedule::ProbeSchedule;
 use rtt::Rtt;
+use tree_order::TreeOrder;
 use unconfirmed::Unconfirmed;
 use view_hash::{ViewHash, version};
 
@@ -83,6 +85,8 @@ pub(crate) struct Table<P> {
     pub(crate) schedule: Option<Box<ProbeSchedule>>,
     /// `None` if this node talks to all members alike.
     pub(crate) neighbours: Option<Box<Neighbours>>,
+    /// `None` until the first event travels along the tree.
+    tree_order: Option<Box<TreeOrder>>,
     pub(crate) view: ViewHash,
     pub(crate) unconfirmed: Unconfirmed,
     /// Members that have died or left at a higher incarnation than that of their profile.
@@ -101,6 +105,7 @@ impl<P: Profile> Table<P> {
             ring: ProbeOrder::default(),
             schedule: None,
             neighbours: None,
+            tree_order: None,
             view: ViewHash::default(),
             unconfirmed: Unconfirmed::NONE,
             outdated_profiles: BTreeSet::new(),
@@ -254,6 +259,12 @@ impl<P: Profile> Table<P> {
             let (identity, content) = self.fingerprint(member);
             self.view.remove(identity, version(identity, before, old.incarnation));
             self.view.add(identity, version(identity, content, incarnation));
+            if let Some(order) = &mut self.tree_order
+                && replaced.zone() != self.profiles[at].zone()
+            {
+                order.remove(tree_order::Entry::of(member, &replaced));
+                order.insert(tree_order::Entry::of(member, &self.profiles[at]));
+            }
         }
         replaced
     }
@@ -293,6 +304,10 @@ impl<P: Profile> Table<P> {
             }
         } else if incarnation > old.incarnation {
             self.outdated_profiles.insert(member);
+        }
+        if let Some(order) = self.tree_order.as_mut().filter(|_| live != old.is_live()) {
+            let entry = tree_order::Entry::of(member, &self.profiles[at]);
+            if live { order.insert(entry) } else { order.remove(entry) }
         }
         if member != self.me && live != old.is_live() {
             self.move_in_probe_order(member, live);
@@ -356,6 +371,21 @@ impl<P: Profile> Table<P> {
                 neighbours.remove(member);
             }
         }
+    }
+
+    /// Returns the live members in the order of the tree. Only the first call takes O(n log n), so
+    /// that a cluster without events pays nothing.
+    pub(crate) fn tree_order(&mut self) -> &TreeOrder {
+        let Self { records, profiles, tree_order, .. } = self;
+        tree_order.get_or_insert_with(|| {
+            let mut order = Box::<TreeOrder>::default();
+            for (at, (record, profile)) in (0..).zip(records.iter().zip(profiles)) {
+                if record.is_live() {
+                    order.insert(tree_order::Entry::of(MemberIdx(at), profile));
+                }
+            }
+            order
+        })
     }
 
     /// The next member to probe.

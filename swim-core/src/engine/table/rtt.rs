@@ -53,7 +53,8 @@ impl Rtt {
         self.smoothed > 0 && round_trip > (2 * self.longest()).max(PING_TIMEOUT_FLOOR)
     }
 
-    fn longest(self) -> Duration {
+    /// Smoothed round trip plus four deviations.
+    pub(crate) fn longest(self) -> Duration {
         let units = u64::from(self.smoothed) + 4 * u64::from(self.deviation);
         Duration::from_micros(units * UNIT_MICROS)
     }

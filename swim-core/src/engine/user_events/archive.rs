@@ -39,6 +39,9 @@ pub(crate) struct ArchivedEvent<B> {
     pub(super) is_own_query: bool,
     /// Place in the queue while the event waits to be gossiped.
     pub(crate) queued: Option<Handle>,
+    /// While the event has gone only along the tree, the time until which a gossiped copy makes this
+    /// node gossip it too. Otherwise zero.
+    pub(super) only_by_tree: Time,
     /// Number of predecessors that the event waits for; 0 once it is delivered.
     pub(crate) missing: u8,
 }
@@ -134,7 +137,14 @@ impl<B: Body> Archive<B> {
         self.bytes += OVERHEAD + notice.body_len();
         self.arrivals.push_back((now, stamp));
         let (notice, arrived) = (Some(notice), micros(uptime));
-        let entry = ArchivedEvent { notice, arrived, is_own_query, queued: None, missing: 0 };
+        let entry = ArchivedEvent {
+            notice,
+            arrived,
+            is_own_query,
+            queued: None,
+            only_by_tree: Time::ZERO,
+            missing: 0,
+        };
         self.entries.insert(stamp, entry);
         debug_assert!(self.entries.len() <= MAX_IDS && self.arrivals.len() <= self.entries.len());
     }

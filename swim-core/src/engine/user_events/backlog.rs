@@ -3,8 +3,11 @@
 //! A node cannot know that others send at the same moment. So it gossips only its share of an
 //! archive at once, its window. Further events are accepted and wait here. The window opens again
 //! when the events that are on their way have spread. It doubles while few others send.
+//!
+//! A backlog takes any burst that fits. If it lasts, it rejects events that would wait for long.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use super::Notifier;
 use super::archive::{MAX_BODIES, MAX_BURST_BODIES, MAX_BURST_BYTES, MAX_BYTES, OVERHEAD};
@@ -19,6 +22,10 @@ const ALL_WINDOWS: usize = MAX_BURST_BYTES - MAX_BYTES;
 const MIN_COST: usize = MAX_BURST_BYTES / MAX_BURST_BODIES;
 /// Number of queued events above which no window opens. About this many spread in one interval.
 const LONG_QUEUE: usize = 512;
+/// Number of gossip intervals after which a backlog is no single burst any more.
+const BURST: u32 = 5;
+/// Longest expected wait, in gossip intervals, with which such a backlog accepts an event.
+const MAX_WAIT: u32 = 7;
 
 /// This node's events that its user has received already, and that wait for a window.
 #[derive(Debug, Clone)]
@@ -32,6 +39,9 @@ pub(super) struct Backlog<B> {
     received: usize,
     /// Earliest time of the next window.
     next_window: Time,
+    /// The time since which events have waited, and the number that have left since then. Both
+    /// cover the last seconds at most.
+    drain: (Time, u32),
 }
 
 fn cost(len: usize) -> usize {
@@ -41,7 +51,8 @@ fn cost(len: usize) -> usize {
 impl<B: Body> Backlog<B> {
     pub(super) fn new() -> Self {
         let events = VecDeque::new();
-        Self { events, bytes: 0, grown_window: 0, sent: 0, received: 0, next_window: Time::ZERO }
+        let (next_window, drain) = Default::default();
+        Self { events, bytes: 0, grown_window: 0, sent: 0, received: 0, next_window, drain }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -64,7 +75,25 @@ impl<B: Body> Backlog<B> {
     fn pop(&mut self) -> Option<(Stamp, B)> {
         let (stamp, body) = self.events.pop_front()?;
         self.bytes -= body.wire_len();
+        self.drain.1 = self.drain.1.saturating_add(1);
         Some((stamp, body))
+    }
+
+    /// Returns true if events have waited for a while, and a further one would wait too long at the
+    /// rate at which they leave. `interval` is the gossip interval.
+    fn is_overloaded(&mut self, now: Time, interval: Duration) -> bool {
+        let (since, left) = &mut self.drain;
+        if self.events.is_empty() {
+            (*since, *left) = (now, 0);
+        }
+        let lasted = now.since(*since);
+        let is_overloaded = lasted >= BURST * interval
+            && lasted.saturating_mul(self.events.len() as u32)
+                > (MAX_WAIT * interval).saturating_mul(*left);
+        if lasted > 4 * BURST * interval {
+            (*since, *left) = (*since + lasted / 2, *left / 2);
+        }
+        is_overloaded
     }
 
     /// Takes room for an event from the window, if it has enough. A new window takes any event.
@@ -111,7 +140,8 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
         if self.cx.table.others() == 0 {
             return true;
         }
-        let has_spread = self.user_events.queue.len() <= LONG_QUEUE;
+        let has_spread =
+            self.user_events.queue.len() + self.user_events.tree.waiting() <= LONG_QUEUE;
         if now >= self.user_events.backlog.next_window && has_spread && self.has_room(now, len) {
             self.user_events.backlog.open_window(now + self.cx.config.gossip_interval);
         }
@@ -126,9 +156,10 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
         id: u64,
         body: P::Body,
     ) -> Result<Stamp, EventError> {
-        let backlog = &self.user_events.backlog;
+        let backlog = &mut self.user_events.backlog;
+        let is_overloaded = backlog.is_overloaded(now, self.cx.config.gossip_interval);
         let waiting = backlog.count() + self.user_events.queue.len();
-        if waiting >= MAX_BODIES || backlog.bytes + body.wire_len() > MAX_BYTES {
+        if is_overloaded || waiting >= MAX_BODIES || backlog.bytes + body.wire_len() > MAX_BYTES {
             return Err(EventError::Busy { waiting });
         }
         let latest = backlog.events.back().map_or(0, |(stamp, _)| stamp.ltime);
@@ -177,6 +208,20 @@ mod tests {
             backlog.open_window(Time::ZERO);
         }
         assert_eq!(windows, [4, 8, 16, 4]);
+    }
+
+    #[test]
+    fn lasting_backlog_rejects_a_long_wait() {
+        let (mut backlog, interval) = (Backlog::<u32>::new(), Duration::from_millis(200));
+        let at = |millis| Time::ZERO + Duration::from_millis(millis);
+        assert!(!backlog.is_overloaded(at(9_000), interval));
+        backlog.events.extend([(Stamp::default(), 0); 1_000]);
+        assert!(!backlog.is_overloaded(at(9_900), interval), "it is a single burst so far");
+        let is_overloaded = [400, 100].map(|count| {
+            (0..count).for_each(|_| _ = backlog.pop());
+            backlog.is_overloaded(at(10_000), interval)
+        });
+        assert_eq!(is_overloaded, [true, false]);
     }
 
     #[test]

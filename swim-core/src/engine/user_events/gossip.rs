@@ -27,7 +27,7 @@ const MAX_DATAGRAMS: usize = 8;
 /// gossip interval ends.
 const FEW: usize = 16;
 /// Number of pings that carry a hash of recent events after the queue became empty.
-const CHECKS: u8 = 4;
+pub(super) const CHECKS: u8 = 4;
 
 /// An event that waits to be gossiped.
 #[derive(Debug, Clone, Copy)]

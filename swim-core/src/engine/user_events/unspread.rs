@@ -1,6 +1,6 @@
 //! The events of this node that would be lost if it left now.
 //!
-//! Nobody acknowledges an event. But a member that gossips it has it, and soon sends it here too.
+//! The tree confirms an event. Gossip does not, but a member that has it soon gossips it here too.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,9 +41,9 @@ fn is_spreading<B: Body>(
     stamp: Stamp,
     fetch_end: Option<Time>,
 ) -> bool {
-    archive
-        .get(stamp)
-        .is_some_and(|it| it.queued.is_some() || fetch_end.is_some_and(|end| now < end))
+    archive.get(stamp).is_some_and(|it| {
+        it.queued.is_some() || now < it.only_by_tree || fetch_end.is_some_and(|end| now < end)
+    })
 }
 
 impl<B: Body> UserEvents<B> {

@@ -1,5 +1,6 @@
 //! `Notices`: user events and queries that are gossiped to all members.
 
+use swim_core::internal::{Label, Leg};
 use swim_core::{Hop, Notice, Said, Stamp, UserNotice};
 
 use super::{event_ids, query, user_event};
@@ -42,6 +43,13 @@ fn one_len(notice: &Notice<UserNotice>) -> usize {
         + event_ids::after_len(AFTER, &notice.after, stamp.ltime)
         + said
         + notice.hop.age_ms.map_or(0, |age| varint_field_len(field::AGE, age.into()))
+        + notice.hop.label.map_or(0, label_len)
+}
+
+fn label_len(label: Label) -> usize {
+    varint_field_len(field::TOKEN, label.token.into())
+        + varint_len(field::SENT, label.sent.into())
+        + varint_len(field::LEG, label.leg as u64)
 }
 
 fn put_one(notice: &Notice<UserNotice>, packet: &mut Out<'_>) {
@@ -64,6 +72,11 @@ fn put_one(notice: &Notice<UserNotice>, packet: &mut Out<'_>) {
     }
     if let Some(age) = notice.hop.age_ms {
         put_key_and_number(field::AGE, age.into(), packet);
+    }
+    if let Some(Label { token, sent, leg }) = notice.hop.label {
+        put_key_and_number(field::TOKEN, token.into(), packet);
+        put_varint(field::SENT, sent.into(), packet);
+        put_varint(field::LEG, leg as u64, packet);
     }
 }
 
@@ -94,7 +107,7 @@ fn decode_one(
 ) -> Result<Option<Notice<UserNotice>>, DecodeError> {
     let (mut stamp, mut said, mut unknown) = (Stamp::default(), None, 0);
     let (mut after, mut lag) = (Column::default(), Column::default());
-    let mut hop = Hop::default();
+    let (mut hop, mut token, mut sent, mut leg) = (Hop::default(), None, 0, 0);
     for field in Fields::of("notice", body) {
         let field = field?;
         match field.number {
@@ -103,6 +116,9 @@ fn decode_one(
             field::AFTER => after.add("after", Number::Fixed64, &field)?,
             field::LAG => lag.add("lag", Number::Varint, &field)?,
             field::AGE => hop.age_ms = Some(field.uint32("age")?),
+            field::TOKEN => token = Some(field.uint32("token")?),
+            field::SENT => sent = field.uint32("sent")?,
+            field::LEG => leg = field.uint32("leg")?,
             number => match SaidKind::from_number(number) {
                 Some(kind) => {
                     if said.replace((kind, field)).is_some() {
@@ -118,6 +134,8 @@ fn decode_one(
         return Ok(None);
     };
     tally.decoded.skipped_fields += unknown;
+    let leg = [Leg::Down, Leg::Up, Leg::Confirmation].into_iter().find(|it| *it as u32 == leg);
+    hop.label = token.zip(leg).map(|(token, leg)| Label { token, sent: sent as u16, leg });
     let after = event_ids::decode_after([&after, &lag], stamp.ltime, tally)?;
     Ok(Some(Notice { stamp, after, said: decode_said(kind, &said, tally)?, hop }))
 }

@@ -280,6 +280,9 @@ fn notice(it: &Notice<UserNotice>) -> v1::Notice {
         lag: it.after.iter().map(|stamp| it.stamp.ltime - stamp.ltime).collect(),
         said: Some(said),
         age: it.hop.age_ms,
+        token: it.hop.label.map(|label| label.token),
+        sent: it.hop.label.map_or(0, |label| label.sent.into()),
+        leg: it.hop.label.map_or(0, |label| label.leg as u32),
     }
 }
 

@@ -98,6 +98,7 @@ impl Space {
         if generator.rng.chance(0.1) {
             generator.add_late_failure();
         }
+        generator.add_bursts();
         if (8..100).contains(&members) && generator.rng.chance(0.3) {
             // The cluster then acts like one above the limit, at the limit, or at half of it.
             let limits = [members / 2, members * 3 / 4, members, members * 2];
@@ -311,6 +312,17 @@ impl Generator {
         let action = Action::Work(work, bytes);
         let step = Step { at: self.start(), lasts: None, action, hosts, others };
         self.schedule.steps.push(step);
+    }
+
+    /// Repeats each small event in a quick row, so that batches of the tree wait for each other.
+    fn add_bursts(&mut self) {
+        let is_small = |step: &&Step| matches!(step.action, Action::Work(Work::Event, ..=20));
+        let events = Vec::from_iter(self.schedule.steps.iter().filter(is_small).cloned());
+        for event in events {
+            let repeat =
+                |millis| Step { at: event.at + Duration::from_millis(millis), ..event.clone() };
+            self.schedule.steps.extend([10, 20, 100, 500].map(repeat));
+        }
     }
 
     fn earlier_step(&mut self, chance: f64) -> Option<Step> {
