@@ -186,6 +186,6 @@ pub struct Recent {
     /// Upper bound of the range, inclusive.
     pub upto: u64,
     /// Sum of the hashes of the event IDs. The answer to a join has an empty range, and here the
-    /// boot epoch of the joining member's former run, or 0.
+    /// boot epoch of the joining member's former run, plus 2^32 if that has left; 0 if unknown.
     pub hash: u64,
 }

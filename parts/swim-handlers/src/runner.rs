@@ -55,7 +55,8 @@ impl Runner {
     /// Takes over the waiting events of a removed runner. Returns the number of those that this
     /// handler does not match, or in whose answer it would have another part.
     pub(super) fn take_over(&mut self, removed: &mut Self) -> u64 {
-        let Self { queue, handler: former, .. } = removed;
+        let Self { id, queue, handler: former, .. } = removed;
+        self.queue.others.inherit_running(*id, &queue.others);
         // A new handler gets the keys and instances that exist anyway, in their latest state.
         let member_events = queue.take_member_events().into_iter();
         let member_events =

@@ -23,7 +23,7 @@ const LONG_QUEUE: usize = 256;
 pub(super) enum Admitted {
     /// None, because earlier ones may still come from the journal.
     NoEvents,
-    /// Those that are not late. The others wait for the join.
+    /// Those that are neither late nor from before the start. The others wait for the join.
     LiveEvents,
     AllEvents,
 }
@@ -35,13 +35,17 @@ pub(super) struct UserQueue {
     aside: VecDeque<Arc<Trigger>>,
     /// The number of events with each name in `aside`.
     names_aside: HashMap<String, usize>,
-    /// The user events whose commands run.
-    running: Vec<Arc<Trigger>>,
+    /// The user events whose commands run. Those of a replaced handler have its ID.
+    running: Vec<(Option<u64>, Arc<Trigger>)>,
     bytes: usize,
 }
 
 fn event_of(trigger: &Trigger) -> Option<&UserEvent> {
     if let Trigger::User(event) = trigger { Some(event) } else { None }
+}
+
+fn is_delayed(event: &UserEvent) -> bool {
+    event.arrival().is_late || event.arrival().is_missed
 }
 
 /// Returns the bytes that a user event counts for. A query counts for none.
@@ -94,7 +98,7 @@ impl UserQueue {
             }
         };
         self.bytes -= size(&next);
-        self.running.push(Arc::clone(&next));
+        self.running.push((None, Arc::clone(&next)));
         Some(next)
     }
 
@@ -109,7 +113,7 @@ impl UserQueue {
 
     /// Returns true if an event may begin before those that have stepped aside.
     fn may_pass(&self, event: &UserEvent, admitted: Admitted) -> bool {
-        !event.arrival().is_late
+        !is_delayed(event)
             && !self.names_aside.contains_key(&event.name)
             && self.may_begin(event, admitted)
     }
@@ -121,13 +125,24 @@ impl UserQueue {
             (false, false) => false,
             _ => running.name == event.name,
         };
-        admitted >= if is_late { Admitted::AllEvents } else { Admitted::LiveEvents }
-            && !self.running.iter().filter_map(|it| event_of(it)).any(is_in_the_way)
+        admitted >= if is_delayed(event) { Admitted::AllEvents } else { Admitted::LiveEvents }
+            && !self.running.iter().filter_map(|(_, it)| event_of(it)).any(is_in_the_way)
     }
 
     /// Notes that the command for a trigger has ended.
     pub(super) fn finish(&mut self, trigger: &Arc<Trigger>) {
-        self.running.retain(|it| !Arc::ptr_eq(it, trigger));
+        self.running.retain(|(of, it)| of.is_some() || !Arc::ptr_eq(it, trigger));
+    }
+
+    /// Makes late events wait for the commands of the `former` queue too, whose handler had this ID.
+    pub(super) fn inherit_running(&mut self, id: u64, former: &Self) {
+        self.running
+            .extend(former.running.iter().map(|(of, it)| (of.or(Some(id)), Arc::clone(it))));
+    }
+
+    /// Notes that a command of the replaced handler with this ID has ended.
+    pub(super) fn finish_inherited(&mut self, id: u64, trigger: &Arc<Trigger>) {
+        self.running.retain(|(of, it)| *of != Some(id) || !Arc::ptr_eq(it, trigger));
     }
 
     /// Takes all that wait.
@@ -148,6 +163,11 @@ impl UserQueue {
     /// Returns the waiting user events.
     pub(super) fn events(&self) -> impl Iterator<Item = &Arc<Trigger>> {
         self.aside.iter().chain(&self.waiting).filter(|it| event_of(it).is_some())
+    }
+
+    /// Returns the sum of the [sizes](size) of the waiting user events.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     pub(super) fn has_events(&self) -> bool {
@@ -199,6 +219,19 @@ pub(super) mod tests {
         assert_eq!(rounds(&events, Admitted::AllEvents), [vec![1, 6], vec![2], vec![3, 4, 5]]);
         assert_eq!(rounds(&events, Admitted::LiveEvents), [[1, 6]]);
         assert!(rounds(&events, Admitted::NoEvents).is_empty());
+    }
+
+    #[test]
+    fn late_event_waits_for_a_replaced_handler() {
+        let (mut former, mut queue, first) =
+            (UserQueue::default(), UserQueue::default(), numbered(1, "a", true));
+        former.push(&first);
+        former.pop(Admitted::AllEvents);
+        queue.inherit_running(7, &former);
+        queue.push(&numbered(2, "a", true));
+        assert!(queue.pop(Admitted::AllEvents).is_none());
+        queue.finish_inherited(7, &first);
+        assert!(queue.pop(Admitted::AllEvents).is_some());
     }
 
     #[test]

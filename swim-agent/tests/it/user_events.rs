@@ -282,7 +282,7 @@ fn endpoint_rejects_invalid_events_and_queries() {
 #[test]
 fn refused_event_says_when_to_repeat() {
     // The longer the gossip interval, the longer are events kept for other members.
-    let config = file("slow-gossip.toml", "[protocol]\ngossip_interval = 20000\n");
+    let config = file("slow-gossip.toml", "[protocol]\ngossip_interval = 200000\n");
     let agent = Agent::start("n1", &["--config", &config]);
     let _other = Agent::join("n2", &agent);
     agent.until_states("n1:alive n2:alive");

@@ -426,8 +426,11 @@ impl WriterThread {
         let events = &self.disk.events;
         if self.store.lock.is_locked().unwrap_or(false) {
             // The data directory reports a failure, and the next call tries again.
-            let _ =
-                if is_closing && !events.has_reader() { events.close() } else { events.flush() };
+            let _ = match (is_closing, events.has_reader()) {
+                (false, _) => events.flush(),
+                (true, false) => events.close(),
+                (true, true) => events.close_if_untouched(),
+            };
         }
     }
 

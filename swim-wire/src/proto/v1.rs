@@ -366,7 +366,7 @@ pub struct Recent {
     #[prost(uint64, tag = "3")]
     pub span: u64,
     /// Sum of the hashes of the events in the range. The answer to a join has an empty range, and here
-    /// the boot epoch of the joining member's former run, or 0.
+    /// the boot epoch of the joining member's former run, plus 2^32 if that has left; 0 if unknown.
     #[prost(fixed64, tag = "4")]
     pub hash: u64,
 }

@@ -57,7 +57,7 @@ fn unknown_message_kinds_are_skipped_and_counted() {
     bytes.extend(delimited(4, &delimited(9, &delimited(8, b"finer"))));
     bytes.extend(&packet(&[ping()])[packet(&[]).len()..]);
     // A notice with an unknown kind of content.
-    bytes.extend(delimited(4, &delimited(11, &delimited(1, &delimited(9, b"more")))));
+    bytes.extend(delimited(4, &delimited(11, &delimited(1, &delimited(77, b"more")))));
     let (messages, decoded) = decode(&bytes).unwrap();
     assert_eq!(messages.len(), 3);
     assert_eq!((decoded.skipped_kinds, decoded.skipped_fields), (4, 0));

@@ -138,6 +138,7 @@ impl Dispatcher {
         if let Some(journal) = &mut self.journal {
             journal.note_end(id, &trigger);
         }
+        self.runners.iter_mut().for_each(|it| it.queue.others.finish_inherited(id, &trigger));
         let Some(runner) = self.runners.iter_mut().find(|runner| runner.id == id) else { return };
         runner.queue.finish(&trigger);
         let failing = runner.retries.failing();

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use swim_cluster::UserEvent;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
@@ -53,6 +54,10 @@ impl Dispatcher {
     pub(crate) async fn stop(mut self, patience: &watch::Sender<Patience>) {
         let begun = Instant::now();
         self.stopping.send_replace(true);
+        // A service manager may kill the agent before these commands end.
+        for (name, UserEvent { name: event, origin, ltime, .. }) in self.running_events() {
+            info!(event, origin, ltime, "event handler {name}: this command runs at the stop");
+        }
         let mut dropped: Vec<u64> =
             self.runners.iter_mut().map(|it| it.queue.others.take_all().len() as u64).collect();
         self.run_remaining(begun + DRAIN_TIME, |_| true).await;
@@ -92,7 +97,9 @@ impl Dispatcher {
             info!("the stop waits up to {limit} s for {count} commands; a second signal ends them");
             self.run_remaining(begun + LONG_FINISH_TIME, |it| !it.is_for_member_event()).await;
         }
-        self.log_cut_commands();
+        for (name, UserEvent { name: event, origin, ltime, .. }) in self.running_events() {
+            warn!(event, origin, ltime, "event handler {name}: the stop ends this command");
+        }
         self.terminate[1].send_replace(true);
         while let Some(ended) = self.commands.join_next().await {
             self.finish(ended.ok());
@@ -100,14 +107,10 @@ impl Dispatcher {
         tokio::join!(self.known.flush(), self.items.flush());
     }
 
-    fn log_cut_commands(&self) {
-        for Command { handler, trigger, .. } in &self.running {
-            if let Some(event) = trigger.user_event() {
-                let (name, origin, ltime) =
-                    (script::name(&handler.command), &event.origin, event.ltime);
-                let event = &event.name;
-                warn!(event, origin, ltime, "event handler {name}: the stop ends this command");
-            }
-        }
+    /// Returns the script and the event of each running command for a user event or a query.
+    fn running_events(&self) -> impl Iterator<Item = (&str, &UserEvent)> {
+        let commands = self.running.iter();
+        commands
+            .filter_map(|it| Some((script::name(&it.handler.command), it.trigger.user_event()?)))
     }
 }

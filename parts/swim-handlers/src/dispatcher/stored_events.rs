@@ -75,15 +75,16 @@ impl Dispatcher {
                 // Their commands have not begun.
                 let unwritten = self.unwritten.iter().filter(|(_, it)| it.runner == *id);
                 let mut events = Vec::from_iter(unwritten.map(|(_, it)| Arc::clone(&it.trigger)));
-                events.iter().for_each(|it| queue.finish(it));
+                for event in &events {
+                    queue.finish(event);
+                    journal.note_return(*id, event);
+                }
                 events.extend(queue.others.take_if(|it| it.query().is_none()));
                 let mut waiting = UserQueue::default();
                 self.missed.add(waiting.prepend(events));
                 queues.push((*id, Arc::clone(handler), waiting));
             }
             self.unwritten.clear();
-            // The journal may have the beginnings of those commands.
-            journal.note_stop();
             LastWrite { journal, queues, missed: self.missed.for_handler() }
         });
         async {

@@ -18,7 +18,7 @@ use super::lines::{self, Line, NewLine, Replay, Start};
 const FILE: &str = "handlers.journal.jsonl";
 /// Most bytes that are read. A full queue takes about 22 MB.
 const MAX_LENGTH: u64 = 1 << 30;
-/// Growth in bytes, in addition to twice the last whole write, after which the file is compacted.
+/// Growth in bytes, in addition to twice the needed size, after which the file is compacted.
 const SLACK: u64 = 4 << 20;
 /// Bytes at which the lines of a batch are passed to the system.
 const CHUNK: usize = 256 << 10;
@@ -56,9 +56,11 @@ impl Disk {
         Self { data_dir, record, path, losses, file: None, length: 0, compact: 0 }
     }
 
-    /// Returns true if the next batch must be whole.
-    pub(super) fn needs_whole(&self) -> bool {
-        self.length > 2 * self.compact + SLACK || self.losses.has_changed().unwrap_or(false)
+    /// Returns true if the next batch must be whole, while the longest queue has so many `bytes`.
+    pub(super) fn needs_whole(&self, bytes: usize) -> bool {
+        // Base64 adds a third.
+        self.length > 2 * self.compact.max(bytes as u64 * 4 / 3) + SLACK
+            || self.losses.has_changed().unwrap_or(false)
     }
 
     /// Returns what the former run has left. A file that cannot be read is logged.
@@ -69,9 +71,9 @@ impl Disk {
             Some(backlogs) if backlogs.iter().any(|it| !it.events.is_empty()) => {
                 self.migrate(&former, backlogs)
             }
-            _ => {
-                self.read_file(&self.path, |file| lines::replay(file, history)).unwrap_or_default()
-            }
+            _ => self
+                .read_file(&self.path, |file| lines::replay(file, history))
+                .unwrap_or_else(|| Replay { history, ..Replay::default() }),
         }
     }
 
@@ -88,7 +90,7 @@ impl Disk {
             let why = "their file cannot be removed, so they would run again";
             backlogs.iter_mut().for_each(|it| it.obstacle = it.obstacle.or(Some(why)));
         }
-        Replay { backlogs, ..Replay::default() }
+        Replay { history, backlogs, ..Replay::default() }
     }
 
     fn read_file<T>(
@@ -140,23 +142,21 @@ impl Disk {
         if is_whole {
             self.losses.mark_unchanged();
         }
-        if lines.is_empty() && (!is_whole || !self.path.try_exists()?) {
-            if is_whole {
-                (self.file, self.length) = (None, 0);
-            }
+        if is_whole && lines.is_empty() && !self.path.try_exists()? {
+            (self.file, self.length) = (None, 0);
             return Ok(());
         }
         self.data_dir.clone().write(&self.path.clone(), || {
             match (is_whole, lines) {
-                (false, _) => self.append(start, lines),
+                (false, []) => {}
+                (false, _) => self.append(start, lines)?,
                 (true, []) => {
                     (self.length, self.compact) = (0, 0);
-                    let file = self.file.insert(self.data_dir.create(&self.path)?);
-                    // Events that have run must not wait again after a power loss.
-                    if is_last { file.sync_data() } else { Ok(()) }
+                    self.file = Some(self.data_dir.create(&self.path)?);
                 }
-                (true, _) => self.replace(start, lines),
+                (true, _) => self.replace(start, lines)?,
             }
+            self.file.as_ref().filter(|_| is_last).map_or(Ok(()), File::sync_data)
         })
     }
 

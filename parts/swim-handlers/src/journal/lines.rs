@@ -68,6 +68,8 @@ pub(super) struct StoredEvent {
     /// Its own payload is empty, because JSON would make a list of numbers of it.
     pub(super) event: UserEvent,
     payload_base64: String,
+    #[serde(default)]
+    is_late: bool,
 }
 
 impl StoredEvent {
@@ -75,7 +77,7 @@ impl StoredEvent {
     pub(super) fn into_trigger(self, id: u64) -> Option<Arc<Trigger>> {
         let mut event = self.event;
         event.payload = STANDARD.decode(self.payload_base64).ok()?;
-        event.set_arrival(Arrival { id, is_late: true, is_missed: false });
+        event.set_arrival(Arrival { id, is_late: self.is_late, is_missed: true });
         Some(Arc::new(Trigger::User(event)))
     }
 }
@@ -87,7 +89,7 @@ impl Serialize for SharedEvent {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let stored = self.0.user_event().cloned().map(|mut event| {
             let payload_base64 = STANDARD.encode(std::mem::take(&mut event.payload));
-            StoredEvent { event, payload_base64 }
+            StoredEvent { is_late: event.arrival().is_late, event, payload_base64 }
         });
         stored.serialize(serializer)
     }
@@ -149,6 +151,8 @@ pub(super) fn write(line: &NewLine, mut to: impl Write) -> io::Result<()> {
 /// What a former run has left.
 #[derive(Default)]
 pub(super) struct Replay {
+    /// The history for which the events may run.
+    pub(super) history: u64,
     pub(super) backlogs: Vec<Backlog>,
     /// The commands that had begun, and not ended.
     pub(super) running: Vec<Command>,
@@ -193,7 +197,7 @@ pub(super) fn replay(mut file: impl BufRead, history: u64) -> io::Result<Replay>
     let Some(start) = start else {
         return match is_damaged {
             true => Err(io::Error::other("its first line is damaged")),
-            false => Ok(Replay::default()),
+            false => Ok(Replay { history, ..Replay::default() }),
         };
     };
     let obstacle = obstacle_after(time)
@@ -206,7 +210,7 @@ pub(super) fn replay(mut file: impl BufRead, history: u64) -> io::Result<Replay>
         Backlog { handler: traits, events, obstacle }
     };
     let backlogs = start.handlers.into_iter().map(backlog).collect();
-    Ok(Replay { backlogs, running: running.into_values().collect(), stamps })
+    Ok(Replay { history, backlogs, running: running.into_values().collect(), stamps })
 }
 
 /// The obstacle for the events of another history.

@@ -39,9 +39,16 @@ use lines::{Command, Line, NewLine, Replay, SharedEvent, Start, id_of};
 
 /// Time between two lines that show that the agent still runs, while events wait.
 const HEARTBEAT: Duration = Duration::from_secs(10);
+/// Further time for each byte of a whole write, before it counts as hanging: 1 MB a second.
+const TIME_PER_BYTE: Duration = Duration::from_micros(1);
 
 /// A handler with its ID and its waiting events.
 pub(super) type Waiting<'a> = (u64, &'a Handler, &'a UserQueue);
+
+/// Returns the bytes of the longest queue. The others mostly have the same events.
+fn longest<'a>(queues: impl Iterator<Item = Waiting<'a>>) -> usize {
+    queues.map(|(.., queue)| queue.bytes()).max().unwrap_or(0)
+}
 
 /// The end of an access.
 enum Outcome {
@@ -107,10 +114,16 @@ impl Journal {
 
     /// Starts to read the file. Call it once the agent has started.
     pub(super) fn open(&mut self) {
-        self.start_access(|disk| Outcome::Read(disk.read()));
+        self.record.start_reading();
+        self.start_access(0, |disk| Outcome::Read(disk.read()));
     }
 
-    fn start_access(&mut self, access: impl FnOnce(&mut Disk) -> Outcome + Send + 'static) {
+    /// Starts an access that may write about so many `bytes`.
+    fn start_access(
+        &mut self,
+        bytes: usize,
+        access: impl FnOnce(&mut Disk) -> Outcome + Send + 'static,
+    ) {
         let (Access::Closed(mut disk) | Access::Idle(mut disk)) =
             std::mem::replace(&mut self.access, Access::Gone)
         else {
@@ -120,7 +133,8 @@ impl Journal {
             let outcome = access(&mut disk);
             (disk, outcome)
         });
-        self.access = Access::Busy(task, Some(Instant::now() + DataDir::HANG));
+        self.access =
+            Access::Busy(task, Some(Instant::now() + DataDir::HANG + TIME_PER_BYTE * bytes as u32));
     }
 
     /// Returns true once the agent has started, and the file is read or hangs.
@@ -178,7 +192,8 @@ impl Journal {
         }
         let waiting = replay.backlogs.iter().flat_map(|it| &it.events).filter_map(|it| id_of(it));
         self.former = replay.stamps.iter().map(|it| it.id).chain(waiting).collect();
-        self.history = self.record.history();
+        // The join may have ended that history during the read.
+        self.history = replay.history;
         self.stamps.extend(replay.stamps);
         replay.backlogs
     }
@@ -203,9 +218,9 @@ impl Journal {
         self.needs_whole = true;
     }
 
-    /// Notes that the stop begins. It logs the commands that still run, so the journal drops them.
-    pub(super) fn note_stop(&mut self) {
-        self.running.clear();
+    /// Notes that a command does not begin after all, and that its event waits again.
+    pub(super) fn note_return(&mut self, handler: u64, trigger: &Trigger) {
+        self.note_end(handler, trigger);
         self.needs_whole = true;
     }
 
@@ -274,9 +289,9 @@ impl Journal {
     /// Starts to write the changes, unless there are none or a write is under way.
     pub(super) fn write<'a>(&mut self, queues: impl Iterator<Item = Waiting<'a>> + Clone) {
         let Access::Idle(disk) = &self.access else { return };
-        self.needs_whole |= disk.needs_whole() || self.suspension.is_some();
+        self.needs_whole |= disk.needs_whole(longest(queues.clone()));
         let is_paused = self.suspension.is_some() && !self.is_retry_due;
-        if !is_paused && (self.needs_whole || !self.lines.is_empty()) {
+        if !is_paused && (self.needs_whole || self.suspension.is_some() || !self.lines.is_empty()) {
             self.start_batch(queues, false);
         }
     }
@@ -286,8 +301,10 @@ impl Journal {
         queues: impl Iterator<Item = Waiting<'a>> + Clone,
         is_last: bool,
     ) {
-        let is_idle = self.running.is_empty() && queues.clone().all(|(.., it)| !it.has_events());
-        let is_whole = std::mem::take(&mut self.needs_whole) || is_idle || is_last;
+        let bytes = longest(queues.clone());
+        let is_idle = self.running.is_empty() && bytes == 0;
+        let is_whole =
+            std::mem::take(&mut self.needs_whole) || is_idle || self.suspension.is_some();
         let mut lines = std::mem::take(&mut self.lines);
         if is_whole {
             lines = lines::waiting(queues.clone().map(|(id, _, queue)| (id, queue.events())));
@@ -301,7 +318,9 @@ impl Journal {
         let batch = Batch { start, lines, is_whole, stamps, suspension, is_last };
         (self.batches, self.last_batch) = (self.batches + 1, Instant::now());
         self.is_retry_due = false;
-        self.start_access(|disk| Outcome::Written(disk.write(batch)));
+        self.start_access(if is_whole { bytes } else { 0 }, |disk| {
+            Outcome::Written(disk.write(batch))
+        });
     }
 
     /// Stores the waiting events for the next run, and syncs both files. The journal must not be
@@ -317,6 +336,9 @@ impl Journal {
         if !matches!(self.access, Access::Idle(_)) || !self.record.has_reader() {
             return Ok(());
         }
+        // The stop has logged the commands that still run.
+        let ends = self.running.drain(..).map(|it| Line::Ends { handler: it.handler, id: it.id });
+        self.lines.extend(ends);
         self.start_batch(queues, true);
         while self.is_busy() {
             self.advance(missed).await;

@@ -15,6 +15,8 @@ use crate::state::frame::{self, HEADER};
 const ENTRY: u8 = 1;
 /// Number of latest event IDs that are kept. The next run fetches that many events again.
 const MAX_IDS: usize = 1_024;
+/// Number of boot epochs that are kept. A seed knows an older one only after as many failed starts.
+const MAX_EPOCHS: usize = 64;
 /// Greatest difference between the expected and the real time of the file's last change.
 pub(super) const TOLERANCE: Duration = Duration::from_millis(100);
 
@@ -48,8 +50,9 @@ pub(super) struct Entry {
 /// The run that writes the file.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Run {
-    #[prost(uint32, tag = "1")]
-    pub(super) epoch: u32,
+    /// See [`History::epochs`].
+    #[prost(uint32, repeated, tag = "1")]
+    pub(super) epochs: Vec<u32>,
     /// The ID of the host's boot, if the system has one and events are written before they begin.
     #[prost(string, optional, tag = "2")]
     pub(super) boot: Option<String>,
@@ -67,6 +70,8 @@ pub(super) struct History {
     pub(super) above: Option<u64>,
     /// See [`Entry::active`].
     pub(super) active: u64,
+    /// The boot epochs of the first and of the latest runs, ascending.
+    pub(super) epochs: Vec<u32>,
     /// The latest events, each with the time at which it was added.
     events: BTreeMap<Stamp, u64>,
 }
@@ -101,6 +106,14 @@ impl History {
     /// Turns this into the `new` history. The IDs stay, because those events must not repeat either.
     pub(super) fn restart(&mut self, new: &Self) {
         (self.id, self.above, self.active) = (new.id, new.above, new.active);
+        self.epochs.clone_from(&new.epochs);
+    }
+
+    pub(super) fn add_run(&mut self, epoch: u32) {
+        if self.epochs.len() >= MAX_EPOCHS {
+            self.epochs.remove(1);
+        }
+        self.epochs.push(epoch);
     }
 
     /// Adds an event at the time `now`, and drops those that the next run need not fetch.
@@ -143,7 +156,7 @@ pub(super) struct Contents {
     /// `None` if the file is damaged.
     pub(super) run: Option<Run>,
     changed: u64,
-    is_closed: bool,
+    pub(super) is_closed: bool,
 }
 
 /// What a start knows beside the file's contents.
@@ -167,7 +180,9 @@ impl Contents {
             (history.id, history.active) = (entry.history, entry.active);
             history.above = history.above.max(entry.above);
             (*changed, *is_closed) = (entry.changed, entry.is_closed);
-            *run = run.take().or(entry.run);
+            if let Some(first) = entry.run {
+                history.epochs.clone_from(&run.insert(first).epochs);
+            }
         });
         // A kill does not tear so short a write, so the file was cut.
         contents.run.take_if(|_| damage.is_loss() || damage.torn > 0 || !bytes.starts_with(HEADER));
@@ -181,7 +196,7 @@ impl Contents {
     pub(super) fn check(&self, found: &Circumstances<'_>) -> Result<(), &'static str> {
         let (file, changed) = found.file;
         let run = self.run.as_ref().ok_or("the record of its events is damaged")?;
-        if run.epoch < found.former_epoch {
+        if run.epochs.last().is_none_or(|epoch| *epoch < found.former_epoch) {
             Err("its last run has not recorded its events")
         } else if run.file != file || distance(changed, self.changed) > TOLERANCE {
             Err("its data directory is a copy, or another program has changed the files")
@@ -208,7 +223,7 @@ mod tests {
     /// Returns the file of a run that has delivered one event.
     fn file(is_closed: bool) -> Vec<u8> {
         let mut history = History { id: 3, above: Some(6), ..History::default() };
-        let run = Some(Run { epoch: 9, boot: Some("first".to_owned()), file: 77 });
+        let run = Some(Run { epochs: vec![9], boot: Some("first".to_owned()), file: 77 });
         let first = Entry { run, ..history.entry(history.stamps()) };
         history.add(stamp(7), MINUTE);
         let last = Entry { changed: MINUTE, is_closed, ..history.entry(history.stamps()) };

@@ -57,7 +57,11 @@ struct Memory {
     former: Option<FormerRun>,
     /// The events that the file lacks. `None` if it lacks nothing else either.
     unwritten: Option<Vec<Stamp>>,
+    /// Whether the file must be written anew.
+    needs_whole: bool,
     has_reader: bool,
+    /// Whether the former run has closed the file, and this one has acted on no event yet.
+    is_untouched: bool,
     /// Set while the reader acts on events that it cannot store. It counts the calls of `suspend`.
     suspension: Option<u64>,
 }
@@ -121,13 +125,18 @@ impl EventRecord {
         if proof.is_err() {
             contents.history.restart(&memory.history);
         }
+        let epochs = contents.history.epochs.clone();
+        contents.history.add_run(state.epoch);
         memory.history = contents.history;
+        memory.is_untouched = contents.is_closed && proof.is_ok();
         drop(memory);
         let boot = boot.filter(|_| *is_written_ahead);
-        lock(&self.0.output).run = Some(Run { epoch: state.epoch, boot, file: 0 });
+        lock(&self.0.output).run = Some(Run { boot, ..Run::default() });
         if self.flush().is_err() && proof.is_ok() {
             proof = Err("its data directory cannot be written");
-            lock(&self.0.memory).history.restart(&History::starting_at(*started));
+            let mut memory = lock(&self.0.memory);
+            memory.history.restart(&History::starting_at(*started));
+            memory.history.add_run(state.epoch);
         }
         let Memory { history, former, .. } = &mut *lock(&self.0.memory);
         former.get_or_insert_with(|| FormerRun {
@@ -139,7 +148,8 @@ impl EventRecord {
                 .max()
                 .unwrap_or(0),
             complete_above: history.above,
-            epoch: contents.run.map_or(0, |run| run.epoch),
+            epochs,
+            has_stopped: contents.is_closed,
             absence: distance(*started, history.active),
         });
         if let Err(why) = proof
@@ -159,10 +169,11 @@ impl EventRecord {
 
     /// Notes that the events up to a Lamport time are from before the join.
     pub(super) fn start_above(&self, ltime: u64) {
-        let Memory { history, former, unwritten, .. } = &mut *lock(&self.0.memory);
+        let Memory { history, former, unwritten, needs_whole, .. } = &mut *lock(&self.0.memory);
         if former.as_mut().and_then(|it| it.complete_above.take()).is_some() {
-            log_skipped_fetch("the cluster knows a later run than its data directory");
-            history.id = self.0.started;
+            log_skipped_fetch("the cluster knows of a run or a stop that its data directory lacks");
+            (history.id, history.epochs) = (self.0.started, Vec::from_iter(history.epochs.pop()));
+            *needs_whole = true;
         }
         history.above = history.above.max(Some(ltime));
         unwritten.get_or_insert_default();
@@ -212,7 +223,19 @@ impl EventRecord {
 
     /// Notes that no further event is acted on, and syncs the file. It has the errors of `flush`.
     pub fn close(&self) -> io::Result<()> {
+        lock(&self.0.memory).history.active = now();
         self.write(true)
+    }
+
+    /// Notes that the reader may act on events from now on.
+    pub fn start_reading(&self) {
+        lock(&self.0.memory).is_untouched = false;
+    }
+
+    /// Leaves the file as closed as it was, if the start fails before any event is acted on.
+    pub(super) fn close_if_untouched(&self) -> io::Result<()> {
+        let is_untouched = lock(&self.0.memory).is_untouched;
+        self.write(is_untouched)
     }
 
     /// Ends all writes, because the reader cannot store its own file. Call [`remove`](Self::remove)
@@ -233,7 +256,7 @@ impl EventRecord {
     pub fn remove(&self) {
         let Shared { data_dir, path, .. } = &*self.0;
         // The file may be writable although its directory is not. On a read-only disk, the next run
-        // learns of the gap from its seed, or from the new boot.
+        // learns of the gap from the new boot, or from a seed that has seen this run leave.
         if data_dir.remove(path).is_err()
             && let Ok(file) = File::options().write(true).open(path)
         {
@@ -265,11 +288,10 @@ impl EventRecord {
         let is_lost = output.losses.borrow_and_update().has_changed();
         let mut memory = lock(memory);
         let unwritten = memory.unwritten.take().unwrap_or_default();
+        let is_lost = is_lost | std::mem::take(&mut memory.needs_whole);
+        let epochs = memory.history.epochs.clone();
         let is_full = |length| length > MAX_LENGTH || unwritten.len() == MAX_UNWRITTEN;
         let open = output.file.take().filter(|(_, length)| !is_lost && !is_full(*length));
-        if is_closed {
-            memory.history.active = now();
-        }
         let mut entry = match open {
             Some(_) => memory.history.entry(unwritten.into_iter()),
             None => memory.history.entry(memory.history.stamps()),
@@ -280,7 +302,7 @@ impl EventRecord {
             None => {
                 let file = data_dir.create(path)?;
                 let id = identity(&file.metadata()?).0;
-                entry.run = output.run.clone().map(|run| Run { file: id, ..run });
+                entry.run = output.run.clone().map(|run| Run { epochs, file: id, ..run });
                 (file, 0)
             }
         };

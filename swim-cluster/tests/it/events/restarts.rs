@@ -2,19 +2,22 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
-use swim_cluster::{EventItem, Node, Query};
+use swim_cluster::{EventItem, Node, Options, Query};
 use swim_transport::Network;
 use tokio::time::sleep;
 
-use crate::support::{addr, alive, builder, cluster, spawn};
+use crate::support::{addr, alive, builder, cluster, options, runtime_clock, spawn};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Starts the third node.
 async fn start(network: &Network, directory: &Path) -> Node {
-    builder(network, 3).data_dir(directory).spawn().await.unwrap()
+    // As with a real clock, each start has a higher epoch, whatever its directory has stored.
+    let boot_epoch = runtime_clock().duration_since(UNIX_EPOCH).unwrap().as_secs() as u32;
+    let options = Options { boot_epoch, ..options(3) };
+    builder(network, 3).options(options).data_dir(directory).spawn().await.unwrap()
 }
 
 /// Stops a node after a while. Returns the names of all events and queries that it has received.

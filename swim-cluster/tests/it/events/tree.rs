@@ -92,24 +92,17 @@ async fn broken_link_of_the_tree_loses_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn overload_is_refused_or_waited_out() {
-    let nodes = settled(&Network::new(), 8, 1).await;
-    let (counts, mut accepted) = (Vec::from_iter(nodes.iter().map(count)), 0);
-    for sender in nodes.iter().cycle().take(5_000) {
-        accepted += u64::from(sender.send_event("e", [0; 1_000]).await.is_ok());
-        sleep(SECOND / 1_000).await;
+async fn sender_waits_for_room() {
+    let nodes = settled(&Network::new(), 3, 1).await;
+    let received = count(&nodes[1]);
+    let mut accepted = 0;
+    while nodes[0].send_event("e", vec![0; 60_000]).await.is_ok() {
+        accepted += 1;
     }
-    assert!((1_000..5_000).contains(&accepted), "{accepted}");
-    for _ in 0..300 {
-        nodes[0].send_event_or_wait("e", [0; 1_000]).await.unwrap();
+    for _ in 0..20 {
+        nodes[0].send_event_or_wait("e", vec![0; 60_000]).await.unwrap();
     }
-    let ended = Instant::now();
-    for count in counts {
-        let (count, last) = count.await.unwrap();
-        assert!(
-            count == accepted + 300 && last - ended < 5 * SECOND,
-            "{count}, {:?}",
-            last - ended
-        );
-    }
+    assert_eq!(received.await.unwrap().0, accepted + 20);
+    nodes[0].leave().await.unwrap();
+    assert!(nodes[0].send_event_or_wait("e", "").await.is_err(), "only a full queue is waited out");
 }

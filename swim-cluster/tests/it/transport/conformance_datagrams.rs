@@ -95,7 +95,10 @@ async fn garbled_datagrams_are_named() {
 
 #[tokio::test(start_paused = true)]
 async fn flipped_byte_is_named_beside_its_effects() {
-    let report = run(flip_last_byte).await;
+    // The last bytes of an event's datagram have its age and its label, and not its payload.
+    let flip: Fault =
+        |it| it.bytes.iter_mut().rev().skip(16).take(1).for_each(|byte| *byte ^= 0x80);
+    let report = run(flip).await;
     assert_eq!(report.failed(), [Check::SmallEvents, Check::Datagrams], "{report}");
     assert!(report.to_string().contains("garbled"), "{report}");
 }

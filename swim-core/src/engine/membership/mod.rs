@@ -15,7 +15,7 @@ pub(crate) mod reconnect;
 pub(crate) mod records;
 pub(crate) mod refutation;
 mod replacement;
-mod restarts;
+pub(crate) mod restarts;
 pub(crate) mod tombstones;
 
 use absence::Absence;

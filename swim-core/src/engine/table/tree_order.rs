@@ -38,12 +38,19 @@ pub(crate) struct TreeOrder {
     /// The number of members in each zone.
     zones: BTreeMap<u32, usize>,
     hash: u64,
+    version: u64,
 }
 
 impl TreeOrder {
     /// Returns a hash of the names and the zones. It survives all other changes of the members.
     pub(crate) fn hash(&self) -> u64 {
         self.hash
+    }
+
+    /// Returns a number that each change raises. The hash can return to its former value although
+    /// members have other indices.
+    pub(crate) fn version(&self) -> u64 {
+        self.version
     }
 
     /// Returns the index of the part to which an entry belongs.
@@ -65,6 +72,7 @@ impl TreeOrder {
         }
         *self.zones.entry(entry.zone).or_default() += 1;
         self.hash = self.hash.wrapping_add(entry.fingerprint());
+        self.version += 1;
     }
 
     pub(crate) fn remove(&mut self, entry: Entry) {
@@ -80,6 +88,7 @@ impl TreeOrder {
             _ => drop(self.zones.remove(&entry.zone)),
         }
         self.hash = self.hash.wrapping_sub(entry.fingerprint());
+        self.version += 1;
     }
 
     /// Returns the number of members before an entry.

@@ -2,7 +2,7 @@
 //!
 //! Each member adds the time for which it has kept the event, so no clocks are compared. The age of
 //! a user event must not be too high, or a member that has just started would skip it. The age of a
-//! query must not be too low. One that is too high only costs a question to its origin.
+//! query must not be too low. If it may be too high, the receiver asks the origin.
 
 use std::time::Duration;
 
@@ -16,6 +16,8 @@ use crate::time::Time;
 
 /// Time after a standstill in which a node reads the packets that have waited in its sockets.
 const BACKLOG_TIME: Duration = Duration::from_secs(1);
+/// Time in which a node fetches the events that it is found to lack.
+const FETCH_TIME: Duration = Duration::from_secs(10);
 
 /// Measures ages at this node.
 #[derive(Debug, Clone, Default)]
@@ -25,8 +27,9 @@ pub(crate) struct Ages {
     slept: Duration,
     /// The end and the length of the last standstill.
     standstill: (Time, Duration),
-    /// Lamport time up to which an outage has made this node miss events.
-    pub(super) missed_upto: u64,
+    /// Lamport time up to which an outage has made this node miss events, and until when it may
+    /// fetch them.
+    gap: (u64, Time),
 }
 
 impl Ages {
@@ -42,6 +45,14 @@ impl Ages {
         // The packets of an earlier standstill may still have waited when this one began.
         let earlier = self.backlog_age(now.before(lasted));
         self.standstill = (now, lasted.saturating_add(earlier));
+    }
+
+    pub(super) fn record_gap(&mut self, now: Time, ltime: u64) {
+        self.gap = (if self.is_in_gap(now, ltime) { self.gap.0 } else { ltime }, now + FETCH_TIME);
+    }
+
+    fn is_in_gap(&self, now: Time, ltime: u64) -> bool {
+        ltime <= self.gap.0 && now < self.gap.1
     }
 
     /// Returns the time since this node started, with sleeps.
@@ -88,7 +99,7 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
     pub(super) fn with_age(&self, now: Time, notice: &Notice<P::Body>) -> Notice<P::Body> {
         let (ages, ltime) = (&self.user_events.ages, notice.stamp.ltime);
         let is_query = matches!(notice.purpose(), Purpose::Query { .. });
-        let may_be_old = ltime <= ages.missed_upto || self.user_events.catch_up.lacks_join_clock();
+        let may_be_old = ages.is_in_gap(now, ltime) || self.user_events.catch_up.lacks_join_clock();
         let unstated = || match self.user_events.catch_up.absence_before(ltime) {
             Some(absence) => ages.uptime(now).saturating_add(absence),
             None if is_query && may_be_old => 2 * UNCONFIRMED_AGE,

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use super::causal_order::HOLD_BACK;
 use super::{MAX_ANSWER, Notifier, UserEvents};
+use crate::engine::membership::restarts::HAS_LEFT;
 use crate::engine::message::{Dest, MemberIdx, NoticeMessage};
 use crate::engine::output::{Output, Profile};
 use crate::event_envelope::{Body, Notice, Recent, Stamp};
@@ -33,8 +34,10 @@ pub struct FormerRun {
     /// The Lamport time above which `delivered` surely lacks no event that was delivered. With
     /// `None`, no event from before this start is delivered.
     pub complete_above: Option<u64>,
-    /// The boot epoch of the last run that is known.
-    pub epoch: u32,
+    /// The boot epochs of the first and of the latest runs, ascending.
+    pub epochs: Vec<u32>,
+    /// Whether the last of them has stored its stop.
+    pub has_stopped: bool,
     /// The most time for which the node may have been down.
     pub absence: Duration,
 }
@@ -42,6 +45,15 @@ pub struct FormerRun {
 impl FormerRun {
     /// Highest age of a missed event that is delivered. An old order to deploy would do harm.
     pub const MAX_AGE: Duration = Duration::from_secs(300);
+
+    /// Returns true if a seed's `mark` of this node's former run shows a run or a stop that the disk
+    /// lacks. Any event may have been delivered then.
+    fn is_refuted_by(&self, mark: u64) -> bool {
+        let (epoch, has_left) = (mark as u32, mark & HAS_LEFT != 0);
+        let is_unknown = self.epochs.first().is_some_and(|first| epoch > *first)
+            && !self.epochs.contains(&epoch);
+        is_unknown || has_left && self.epochs.last() == Some(&epoch) && !self.has_stopped
+    }
 }
 
 /// The progress of a node towards the events that it has missed.
@@ -80,16 +92,24 @@ impl<B> CatchUp<B> {
         self.resumes_above().is_some() && ltime <= self.join_clock.unwrap_or(self.stored_clock)
     }
 
+    /// Returns true while this node looks for the events from before its start.
+    pub(super) fn is_searching(&self) -> bool {
+        self.comparisons > 0
+    }
+
     /// Returns true while this node fetches old events without the clock of a seed, because the
     /// members have found it first.
     pub(super) fn lacks_join_clock(&self) -> bool {
-        self.comparisons > 0 && self.join_clock.is_none()
+        self.is_searching() && self.join_clock.is_none()
     }
 
     /// Returns how long before this start a missed event was sent at most, if it is from before the
     /// join.
     pub(super) fn absence_before(&self, ltime: u64) -> Option<Duration> {
-        self.is_before_join(ltime).then_some(self.former.absence)
+        // A seed that is behind has a lower clock than the former run.
+        let is_missed =
+            self.is_before_join(ltime) || self.is_searching() && ltime <= self.stored_clock;
+        is_missed.then_some(self.former.absence)
     }
 
     pub(super) fn skip_upto(&mut self, ltime: u64) {
@@ -145,8 +165,8 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
         let events = &mut *self.user_events;
         events.catch_up.skip_upto(recent.clock.min(events.clock));
         let Some(above) = events.catch_up.resumes_above() else { return recent.clock };
-        if recent.hash > events.catch_up.former.epoch.into() {
-            // The disk lacks a run, which may have delivered any event.
+        // The hash of a range with events is no mark.
+        if recent.above == recent.upto && events.catch_up.former.is_refuted_by(recent.hash) {
             events.catch_up.former.complete_above = None;
             events.catch_up.comparisons = 0;
             events.archive.close(recent.clock);
@@ -176,7 +196,7 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
 
     /// Asks for the rest if an answer with these `bytes` of bodies may have been cut off.
     pub(super) fn handle_missed_events(&mut self, now: Time, from: MemberIdx, bytes: usize) {
-        if bytes > MAX_ANSWER && self.user_events.catch_up.comparisons > 0 {
+        if bytes > MAX_ANSWER && self.user_events.catch_up.is_searching() {
             self.ask_for_missed_events(Dest::Member(from), 0);
             // The wait is for an answer, and not for all of them.
             self.user_events.catch_up.deadline = None;
@@ -234,5 +254,19 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
             waiting.sort_by_key(|event| event.stamp);
             self.publish_events(now, &waiting);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_run_or_stop_refutes_the_disk() {
+        let killed = FormerRun { epochs: vec![10, 30], ..FormerRun::default() };
+        let marks = [0, 9, 10, 20, 30, 31, 10 | HAS_LEFT, 30 | HAS_LEFT];
+        let refuting = Vec::from_iter(marks.into_iter().filter(|it| killed.is_refuted_by(*it)));
+        assert_eq!(refuting, [20, 31, 30 | HAS_LEFT]);
+        assert!(!FormerRun { has_stopped: true, ..killed }.is_refuted_by(30 | HAS_LEFT));
     }
 }

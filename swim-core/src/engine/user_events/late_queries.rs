@@ -39,7 +39,8 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
         age: Duration,
         timeout: Duration,
     ) {
-        if age <= UNCONFIRMED_AGE {
+        // An age that is above the timeout may include the guess of a member that stood still.
+        if age <= UNCONFIRMED_AGE && (age < timeout || !self.is_late(age)) {
             return self.publish_if_open(query, age, timeout);
         }
         let late = &mut self.user_events.late_queries.0;

@@ -45,10 +45,11 @@ fn outage(cluster: &mut Cluster) {
     ask(cluster, "expired", 2);
     let closed = ask(cluster, "closed", 300);
     ask(cluster, "open", 300);
-    ask(cluster, UserQuery::KEYS, 2);
+    let keys = ask(cluster, UserQuery::KEYS, 2);
     cluster.send(0, "event", b"");
     cluster.run(20.0);
     close(cluster, closed);
+    close(cluster, keys);
     cluster.run(40.0);
     cluster.heal();
     cluster.run(60.0);

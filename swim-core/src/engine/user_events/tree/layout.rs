@@ -31,6 +31,8 @@ pub(super) enum Role {
 pub(super) struct Layout {
     /// See [`TreeOrder::hash`].
     pub(super) hash: u64,
+    /// See [`TreeOrder::version`].
+    pub(super) version: u64,
     pub(super) is_head: bool,
     /// A member beside this node in its zone. It gets a copy if the ancestor is slow to confirm.
     pub(super) deputy: Option<MemberIdx>,
@@ -56,7 +58,7 @@ impl Layout {
         let children = (1..=CHILDREN).map_while(|number| at(CHILDREN * own + number));
         targets.extend(children.map(|it| (it, Role::Child)));
         let deputy = at(own + 1).or_else(|| at(own.checked_sub(1).filter(|before| *before > 0)?));
-        Self { hash: order.hash(), is_head: own == 0, deputy, targets }
+        Self { hash: order.hash(), version: order.version(), is_head: own == 0, deputy, targets }
     }
 }
 

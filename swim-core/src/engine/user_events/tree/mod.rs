@@ -98,7 +98,7 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
             return false;
         }
         let table = &mut self.cx.table;
-        if table.tree_order().hash() != self.user_events.tree.layout.hash {
+        if table.tree_order().version() != self.user_events.tree.layout.version {
             // Each further sender would cost an ancestor a handshake.
             let levels = if table.neighbours.is_some() { 1 } else { LEVELS };
             let own = Entry::of(table.me, table.profile(table.me));
@@ -211,10 +211,10 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
     /// gossip is as fast as that of an origin. Otherwise it ignores an event that is long past.
     pub(super) fn fall_back(&mut self, now: Time, stamp: Stamp, is_first: bool) {
         let Some(entry) = self.user_events.archive.get_mut(stamp) else { return };
-        let until = std::mem::take(&mut entry.only_by_tree);
-        if until == Time::ZERO || !is_first && until <= now {
+        if entry.only_by_tree == Time::ZERO || !is_first && entry.only_by_tree <= now {
             return;
         }
+        entry.only_by_tree = Time::ZERO;
         self.cx.stats.events_fallen_back += 1;
         self.queue_event(now, stamp, is_first);
         // If most events need both ways, the tree only adds to the load.
@@ -226,16 +226,14 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
     }
 
     /// Passes the events of a batch on, and confirms it if this node has accepted all of them. The
-    /// confirmation is shorter than the batch, and goes only to a live member.
+    /// confirmation is about as long as an announcement, and goes only to a live member.
     pub(super) fn finish_batch(&mut self, now: Time, from: MemberIdx, batch: &[Notice<P::Body>]) {
         let Some((stamp, Some(label))) = batch.last().map(|it| (it.stamp, it.hop.label)) else {
             return;
         };
         self.run_links(now);
-        let is_accepted = |event: &Notice<P::Body>| {
-            matches!(event.said, Said::Whole(_))
-                && self.user_events.archive.get(event.stamp).is_some()
-        };
+        let is_accepted =
+            |event: &Notice<P::Body>| self.user_events.archive.get(event.stamp).is_some();
         if self.cx.table.is_live(from) && batch.iter().all(is_accepted) {
             let hop = Hop { age_ms: None, label: Some(Label { leg: Leg::Confirmation, ..label }) };
             let confirmation = Notice { stamp, after: [].into(), said: Said::Announced(0), hop };
