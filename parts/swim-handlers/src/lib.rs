@@ -170,8 +170,8 @@ impl Handlers {
         self.started.send_replace(());
     }
 
-    /// Lets a [stop](Self::stop) wait longer for the commands of user events and queries. Call it if
-    /// the agent leaves.
+    /// Lets a [stop](Self::stop) wait longer for the commands of user events and queries. Call it
+    /// if the agent leaves.
     pub fn allow_long_stop(&self) {
         self.patience.send_replace(Patience::Long);
     }

@@ -134,7 +134,8 @@ impl UserQueue {
         self.running.retain(|(of, it)| of.is_some() || !Arc::ptr_eq(it, trigger));
     }
 
-    /// Makes late events wait for the commands of the `former` queue too, whose handler had this ID.
+    /// Makes late events wait for the commands of the `former` queue too, whose handler had this
+    /// ID.
     pub(super) fn inherit_running(&mut self, id: u64, former: &Self) {
         self.running
             .extend(former.running.iter().map(|(of, it)| (of.or(Some(id)), Arc::clone(it))));

@@ -70,7 +70,7 @@ impl Trial {
             ("jitter", 0),         // Deviation of the delay's logarithm, in percent.
             ("zones", 1),          // Number of values of the metadata `zone`.
             ("far", 0),            // Further milliseconds between zones.
-            ("crash", u32::MAX),   // Place in the ring of a host that fails with the first event.
+            ("crash", u32::MAX),   // Place in the tree of a host that fails with the first event.
             ("blocked", 0),        // 1: one member gets and sends no datagrams.
             ("joins", 0),          // Members that join meanwhile. Their events are not counted.
             ("fails", 0),          // Milliseconds after which the host of each sender fails.
@@ -177,8 +177,8 @@ struct Figures {
     counts: [u64; 5],
 }
 
-/// Returns the members in the order of the probe schedule's ring.
-fn ring(nodes: u32) -> Vec<u32> {
+/// Returns the members in the order of the tree, if they have one zone.
+fn tree_order(nodes: u32) -> Vec<u32> {
     let mix = |mut x: u64| {
         x = (x ^ (x >> 30)).wrapping_add(0x9e37_79b9_7f4a_7c15).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -244,7 +244,7 @@ fn run(trial: &Trial, seed: u64, figures: &mut Figures) {
     world.run_for(IDLE);
     let (idle, start) = (world.traffic() - before, world.now());
     let before = Vec::from_iter((0..nodes).map(|it| world.traffic_of(MemberIdx(it))));
-    if let Some(&victim) = ring(nodes).get(trial.0["crash"] as usize) {
+    if let Some(&victim) = tree_order(nodes).get(trial.0["crash"] as usize) {
         world.crash(MemberIdx(victim));
     }
     // The senders do not depend on the random numbers that the network takes.

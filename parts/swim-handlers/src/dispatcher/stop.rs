@@ -32,7 +32,8 @@ pub(crate) enum Patience {
 }
 
 impl Dispatcher {
-    /// Runs commands until none of those that are `awaited` runs or waits, at most until `deadline`.
+    /// Runs commands until none of those that are `awaited` runs or waits, at most until
+    /// `deadline`.
     async fn run_remaining(&mut self, deadline: Instant, is_awaited: fn(&Command) -> bool) {
         let all = async {
             self.start_commands();

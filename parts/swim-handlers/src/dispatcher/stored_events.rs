@@ -1,4 +1,5 @@
-//! Connects the queues of user events with the journal: at the start, in each turn, and at the stop.
+//! Connects the queues of user events with the journal: at the start, in each turn, and at the
+//! stop.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -121,8 +121,8 @@ pub(super) fn waiting<'a, E: Iterator<Item = &'a Arc<Trigger>>>(
     lines
 }
 
-/// Removes the lines about the wait of each event that begins among the same `lines`. The payload of
-/// an event that runs at once then never reaches the disk.
+/// Removes the lines about the wait of each event that begins among the same `lines`. The payload
+/// of an event that runs at once then never reaches the disk.
 pub(super) fn drop_needless_waits(lines: &mut Vec<NewLine>) {
     let (mut begun, mut waiting) = (HashSet::new(), HashSet::new());
     // An event comes before its waits, and these before the beginnings.

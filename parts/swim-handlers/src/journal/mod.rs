@@ -1,8 +1,8 @@
 //! The journal: each handler begins each user event once, also across a restart or a kill.
 //!
 //! **A command begins only after the journal and the node's [`EventRecord`] have its event.** The
-//! journal also has the events that wait, and is emptied when none waits or runs. If a write fails or
-//! hangs, commands go on, and the record is removed. The next run then trusts neither file.
+//! journal also has the events that wait, and is emptied when none waits or runs. If a write fails
+//! or hangs, commands go on, and the record is removed. The next run then trusts neither file.
 //!
 //! One write runs at a time, on another thread. It takes all changes since the last one.
 
@@ -148,8 +148,8 @@ impl Journal {
         matches!(self.access, Access::Busy(..))
     }
 
-    /// Waits until an access ends, or begins to hang. Returns the events of the former run, if these
-    /// were read. Cancel safe.
+    /// Waits until an access ends, or begins to hang. Returns the events of the former run, if
+    /// these were read. Cancel safe.
     pub(super) async fn advance(&mut self, missed: &MissedEvents) -> Option<Vec<Backlog>> {
         let Access::Busy(task, deadline) = &mut self.access else { return pending().await };
         let ended = tokio::select! {

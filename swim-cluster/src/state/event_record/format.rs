@@ -1,6 +1,7 @@
 //! The contents of `events.state`, and the proof that they are complete.
 //!
-//! The file has the frames of the state file. Each is an [`Entry`], and only the first has a [`Run`].
+//! The file has the frames of the state file. Each is an [`Entry`], and only the first has a
+//! [`Run`].
 
 use std::collections::BTreeMap;
 use std::fs::Metadata;
@@ -103,7 +104,8 @@ impl History {
         Self { id: now, active: now, ..Self::default() }
     }
 
-    /// Turns this into the `new` history. The IDs stay, because those events must not repeat either.
+    /// Turns this into the `new` history. The IDs stay, because those events must not repeat
+    /// either.
     pub(super) fn restart(&mut self, new: &Self) {
         (self.id, self.above, self.active) = (new.id, new.above, new.active);
         self.epochs.clone_from(&new.epochs);

@@ -39,8 +39,8 @@ pub(crate) struct ArchivedEvent<B> {
     pub(super) is_own_query: bool,
     /// Place in the queue while the event waits to be gossiped.
     pub(crate) queued: Option<Handle>,
-    /// While the event has gone only along the tree, the time until which a gossiped copy makes this
-    /// node gossip it too. Otherwise zero.
+    /// While the event has gone only along the tree, the time until which a gossiped copy makes
+    /// this node gossip it too. Otherwise zero.
     pub(super) only_by_tree: Time,
     /// Number of predecessors that the event waits for; 0 once it is delivered.
     pub(crate) missing: u8,

@@ -2,8 +2,8 @@
 //! A `Notice` is an event, and a `Stamp` is its ID.
 //!
 //! The caller stores the IDs of the latest events that the node has delivered. The next run fetches
-//! all events from the oldest of these on, and delivers those whose IDs it lacks. It also fetches the
-//! known ones, because the member that restarts next may ask this node for them.
+//! all events from the oldest of these on, and delivers those whose IDs it lacks. It also fetches
+//! the known ones, because the member that restarts next may ask this node for them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -46,8 +46,8 @@ impl FormerRun {
     /// Highest age of a missed event that is delivered. An old order to deploy would do harm.
     pub const MAX_AGE: Duration = Duration::from_secs(300);
 
-    /// Returns true if a seed's `mark` of this node's former run shows a run or a stop that the disk
-    /// lacks. Any event may have been delivered then.
+    /// Returns true if a seed's `mark` of this node's former run shows a run or a stop that the
+    /// disk lacks. Any event may have been delivered then.
     fn is_refuted_by(&self, mark: u64) -> bool {
         let (epoch, has_left) = (mark as u32, mark & HAS_LEFT != 0);
         let is_unknown = self.epochs.first().is_some_and(|first| epoch > *first)

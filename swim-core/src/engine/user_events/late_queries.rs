@@ -72,7 +72,8 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
         }
     }
 
-    /// Asks the origins again, and drops the queries that none has confirmed. Call it in each period.
+    /// Asks the origins again, and drops the queries that none has confirmed. Call it in each
+    /// period.
     pub(crate) fn repeat_questions(&mut self) {
         for (stamp, repeats) in std::mem::take(&mut self.user_events.late_queries.0) {
             if repeats == 0 {

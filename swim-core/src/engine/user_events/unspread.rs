@@ -22,6 +22,10 @@ impl Unspread {
         self.0.insert(stamp, is_long.then(|| now + FETCH_TIME));
     }
 
+    pub(super) fn contains(&self, stamp: Stamp) -> bool {
+        self.0.contains_key(&stamp)
+    }
+
     pub(super) fn remove(&mut self, stamp: Stamp) {
         self.0.remove(&stamp);
     }

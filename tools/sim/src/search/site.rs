@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
 
 use swim_core::engine::MemberIdx;
+use swim_core::internal::FormerRun;
 use swim_core::{MemberState, Time};
 use swim_kv::{Limits, Replicator};
 use swim_node::stored::{Change, Stored};
@@ -27,6 +28,8 @@ struct Host {
     /// The system time at the start of the run.
     clock: Duration,
     stored: Stored,
+    /// The user events that its runs have received, as a node with handlers records them.
+    events: FormerRun,
     /// The places of the open requests in the record of the process.
     requests: BTreeMap<RequestId, usize>,
 }
@@ -50,6 +53,7 @@ impl<'a> Site<'a> {
             name: name(host),
             clock: FIRST_TIME + cluster.skew.mul_f64(rng.unit()),
             stored: Stored::default(),
+            events: FormerRun::default(),
             requests: BTreeMap::new(),
         };
         Self {
@@ -82,6 +86,7 @@ impl<'a> Site<'a> {
         let boot = self.history.hosts[index].len() as u32 + 1;
         if comeback != Comeback::Stored {
             self.hosts[index].stored = Stored::default();
+            self.hosts[index].events = FormerRun::default();
         }
         if comeback == Comeback::Successor {
             self.hosts[index].name = format!("{}-{boot}", name(host));
@@ -122,7 +127,7 @@ impl<'a> Site<'a> {
 
     fn config(&mut self, now: Time, host: MemberIdx) -> Config {
         let Schedule { cluster, steps } = self.schedule;
-        let Host { name, clock, stored, .. } = &mut self.hosts[host.0 as usize];
+        let Host { name, clock, stored, events, .. } = &mut self.hosts[host.0 as usize];
         let started = UNIX_EPOCH + *clock + now.since(Time::ZERO);
         let mut config = Config::new(name.as_str(), address(host), started);
         config.secret = Some(u128::from(self.rng.fork()).to_le_bytes());
@@ -142,6 +147,9 @@ impl<'a> Site<'a> {
         }
         config.seal = cluster.is_encrypted.then(|| shared_seal(&config.cluster));
         stored.epoch = config.boot_epoch().max(stored.epoch + 1);
+        stored.set_events(events.clone());
+        events.epochs.push(stored.epoch);
+        events.has_stopped = false;
         config.stored = Some(stored.clone());
         config
     }
@@ -180,11 +188,14 @@ impl<'a> Site<'a> {
     }
 
     fn store(&mut self, host: MemberIdx, change: Change) {
-        let stored = &mut self.hosts[host.0 as usize].stored;
+        let Host { stored, events, .. } = &mut self.hosts[host.0 as usize];
         match change {
             Change::Member { name, place } => drop(stored.members.insert(name, place)),
             Change::Overlay(overlay) => stored.overlay = overlay,
             Change::EventClock(clock) => stored.event_clock = stored.event_clock.max(clock),
+            Change::StartOfEvents(ltime) => {
+                events.complete_above = events.complete_above.max(Some(ltime))
+            }
             other => panic!("the simulator cannot store {other:?}"),
         }
     }
@@ -218,7 +229,16 @@ impl Observer<WholeNode> for Site<'_> {
                     reason: Some(event.reason),
                     by: event.by.clone(),
                 }),
-                Event::User(event) => self.record_work(now, at, &event.payload),
+                Event::User(event) => {
+                    let events = &mut self.hosts[at.0 as usize].events;
+                    assert!(
+                        events.delivered.insert(event.arrival().id),
+                        "{} gets an event twice",
+                        at.0
+                    );
+                    events.latest = events.latest.max(event.ltime);
+                    self.record_work(now, at, &event.payload);
+                }
                 Event::Query(query) => self.record_work(now, at, &query.event.payload),
                 Event::Reply(_, Reply::Answer { from, payload }) => {
                     let is_first =
@@ -230,7 +250,10 @@ impl Observer<WholeNode> for Site<'_> {
                     self.record_response(at, *id, result.clone().map(|it| number_of(&it)));
                 }
                 Event::Store(change) => self.store(at, change.clone()),
-                Event::Stopped => self.stopped.push(at),
+                Event::Stopped => {
+                    self.hosts[at.0 as usize].events.has_stopped = true;
+                    self.stopped.push(at);
+                }
                 _ => {}
             }
         }

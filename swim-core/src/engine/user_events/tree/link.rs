@@ -23,10 +23,10 @@ pub(super) const SENDS: u32 = 4;
 pub(super) struct Pace {
     /// The wait for a confirmation.
     pub(super) timeout: Duration,
-    /// The number of copies that follow each other sooner, and the time between them.
-    pub(super) early: (u32, Duration),
-    /// Least time after which gossip takes over.
-    pub(super) give_up: Duration,
+    /// The time between copies that do not wait for a confirmation.
+    pub(super) step: Duration,
+    /// Least time and least number of sends after which gossip takes over.
+    pub(super) give_up: (Duration, u32),
 }
 
 /// Events that were sent together, and are not confirmed.
@@ -35,19 +35,22 @@ pub(super) struct Batch {
     pub(super) stamps: Vec<Stamp>,
     pub(super) token: u32,
     pub(super) sends: u32,
+    /// The number of copies before the first wait for a confirmation.
+    pub(super) early_sends: u32,
     first_sent: Time,
     last_sent: Time,
 }
 
 impl Batch {
-    pub(super) fn new(now: Time, stamps: Vec<Stamp>, token: u32) -> Self {
-        Self { stamps, token, sends: 0, first_sent: now, last_sent: now }
+    pub(super) fn new(now: Time, stamps: Vec<Stamp>, token: u32, early_sends: u32) -> Self {
+        Self { stamps, token, sends: 0, early_sends, first_sent: now, last_sent: now }
     }
 
     /// Returns when the next copy is due.
     pub(super) fn due(&self, pace: Pace) -> Time {
-        let (copies, wait) = pace.early;
-        self.last_sent + if self.sends < copies { wait.min(pace.timeout) } else { pace.timeout }
+        // After the first timeout, the rest of the least sends follows early too.
+        let is_early = self.sends != self.early_sends && self.sends < SENDS;
+        self.last_sent + if is_early { pace.step } else { pace.timeout }
     }
 
     pub(super) fn record_send(&mut self, now: Time) {
@@ -146,10 +149,11 @@ impl Link {
     /// confirmed nothing since. The link has failed then.
     pub(super) fn take_overdue(&mut self, now: Time, pace: Pace) -> Vec<Stamp> {
         let last_confirmation = self.last_confirmation;
+        let (give_up, sends) = pace.give_up;
         let is_overdue = |batch: &Batch, sends| {
-            batch.sends >= sends && batch.due(pace).max(batch.first_sent + pace.give_up) <= now
+            batch.sends >= sends && batch.due(pace).max(batch.first_sent + give_up) <= now
         };
-        if self.batches.iter().any(|it| last_confirmation <= it.first_sent && is_overdue(it, SENDS))
+        if self.batches.iter().any(|it| last_confirmation <= it.first_sent && is_overdue(it, sends))
         {
             self.failure = Some(Failure { since: now, next_probe: now });
             return self.take_all();
@@ -158,8 +162,8 @@ impl Link {
         overdue.flat_map(|batch| batch.stamps).collect()
     }
 
-    /// Returns true if a failed link should get a single copy now, which its member may confirm. The
-    /// pauses double up to `max_pause`.
+    /// Returns true if a failed link should get a single copy now, which its member may confirm.
+    /// The pauses double up to `max_pause`.
     pub(super) fn take_probe(&mut self, now: Time, max_pause: Duration) -> bool {
         let Some(failure) = self.failure.as_mut().filter(|it| it.next_probe <= now) else {
             return false;

@@ -10,8 +10,8 @@ use crate::engine::output::{Output, Profile};
 use crate::event_envelope::{Label, Leg, Stamp};
 use crate::time::Time;
 
-/// A *step* is `1 / STEPS` of the gossip interval. A link sends at once, and then pauses for a step.
-/// A head pauses for two, so that the batches which it forms need not wait further down.
+/// A *step* is `1 / STEPS` of the gossip interval. A link sends at once, and then pauses for a
+/// step. A head pauses for two, so that the batches which it forms need not wait further down.
 const STEPS: u32 = 40;
 /// Maximum number of batches on one link for each step. A batch fills at most a datagram.
 const BATCHES_PER_STEP: u32 = 4;
@@ -21,12 +21,12 @@ const GIVE_UP: u32 = 8;
 const GIVE_UP_IF_LOSSY: u32 = 20;
 /// Number of gossip intervals after a slow confirmation for which the network counts as lossy.
 const LOSSY: u32 = 50;
-/// Copies that go up two steps apart, whatever the round trip. The origin may fail soon, and no
-/// other member may have the event yet. The second one goes to the deputy, in case the ancestor has
-/// failed too.
-const EARLY_SENDS: u32 = 4;
-/// Copies that go down in that way while the network is lossy. On a long path, each loss would
-/// otherwise delay an event and its successors by a round trip.
+/// Copies of an own event that go up a step apart, whatever the round trip. The origin may fail
+/// soon, and no other member may have the event yet. The second one goes to the deputy, in case the
+/// ancestor has failed too.
+const EARLY_SENDS: u32 = SENDS;
+/// Copies of other batches that go in that way while the network is lossy. On a long path, each
+/// loss would otherwise delay an event and its successors by a round trip.
 const EARLY_SENDS_IF_LOSSY: u32 = 2;
 /// The unit of [`Label::sent`].
 const TICK_MICROS: u64 = 128;
@@ -52,17 +52,17 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
         // Before the first confirmation, the round trip follows from the probes.
         let known = [link.rtt, *self.cx.table.rtt(link.member), self.detection.probes.typical];
         let (step, cap) = (self.step(), self.cx.config.probe_timeout);
-        let rtt = known.into_iter().find(|rtt| rtt.smoothed().is_some());
+        // The first samples overstate the deviation.
+        let longest = known.into_iter().find_map(|it| Some(it.longest().min(2 * it.smoothed()?)));
         let is_lossy = now < self.user_events.tree.lossy_until;
-        let copies = match link.role {
-            Role::Ancestor => EARLY_SENDS,
-            _ if is_lossy => EARLY_SENDS_IF_LOSSY,
-            _ => 1,
-        };
         Pace {
-            timeout: rtt.map_or(cap, |rtt| rtt.longest() + step).min(cap),
-            early: (copies, 2 * step),
-            give_up: step * if is_lossy { GIVE_UP_IF_LOSSY } else { GIVE_UP },
+            timeout: longest.map_or(cap, |longest| longest + step).min(cap),
+            step,
+            give_up: if is_lossy {
+                (step * GIVE_UP_IF_LOSSY, SENDS + 2)
+            } else {
+                (step * GIVE_UP, SENDS)
+            },
         }
     }
 
@@ -95,7 +95,7 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
         let (to, role, mut sent) = (link.member, link.role, 0);
         let due = link.batches.iter_mut().filter(|batch| batch.due(pace) <= now);
         for batch in due.take((steps * BATCHES_PER_STEP) as usize) {
-            let deputy = deputy.filter(|_| role == Role::Ancestor && batch.sends == 1);
+            let deputy = deputy.filter(|_| batch.early_sends == EARLY_SENDS && batch.sends == 1);
             self.send_labelled(now, deputy.unwrap_or(to), role, &batch.stamps, batch.token);
             batch.record_send(now);
             sent += 1;
@@ -107,7 +107,13 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
             let stamps = link.take_waiting(room);
             let token = token(hash, stamps.iter().copied());
             self.send_labelled(now, to, role, &stamps, token);
-            link.batches.push_mut(Batch::new(now, stamps, token)).record_send(now);
+            let has_own = stamps.iter().any(|stamp| self.user_events.unspread.contains(*stamp));
+            let early_sends = match role {
+                Role::Ancestor if has_own => EARLY_SENDS,
+                _ if now < self.user_events.tree.lossy_until => EARLY_SENDS_IF_LOSSY,
+                _ => 1,
+            };
+            link.batches.push_mut(Batch::new(now, stamps, token, early_sends)).record_send(now);
             sent += 1;
         }
         if sent > 0 {
