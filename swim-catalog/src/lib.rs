@@ -41,6 +41,8 @@
 mod catalog;
 mod check;
 pub mod consul;
+mod deploy_order;
+mod deploy_record;
 pub mod dns;
 mod error;
 mod instance;
@@ -74,10 +76,21 @@ pub use view::watch::{Change, InfoChange, Watch};
 /// For the other crates of swim only. This module is not part of the public API.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::catalog::drain::{Drain, DrainRefusal};
     pub use crate::consul::routes::declared_rights;
     pub use crate::local::checks::{Mistake, tls_client};
-    pub use crate::published_mark::PublishedMark;
     pub use crate::record::find_instance;
     pub use crate::view::listing::{Listing, Listings};
+
+    /// Rolling deploys.
+    pub mod deploy {
+        pub use crate::catalog::deploys::drain::{Drain, DrainRefusal, StepPlan};
+        pub use crate::catalog::deploys::{Change, HostDeploy};
+        pub use crate::deploy_order::{DeployAction, DeployAnswer, DeployOrder};
+        pub use crate::deploy_record::{
+            DeployRecord, Outcome, Phase, Step, StepFailure, Target, Update, check_version,
+            is_deploy_query,
+        };
+        pub use crate::local::sources::Draining;
+        pub use crate::published_mark::{MarkState, PublishedMark};
+    }
 }

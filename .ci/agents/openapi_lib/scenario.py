@@ -63,6 +63,7 @@ def use_services(client: Client) -> None:
     wait("both are listed", lambda: len(client.json("listServices")["instances"]) == 2)
     wait("a has synced", lambda: client.send("listPrometheusTargets").status_code == 200)
     assert client.json("listPrometheusTargets", query={"all": "true"})
+    client.json("listDeploys", query={"service": "web"})
     client.json("removeService", body={"id": "db"})
     client.json("registerService", body={"name": "job", "address": "job.example", "tags": ["v2"]})
     v2 = {"tag": ["v2"]}

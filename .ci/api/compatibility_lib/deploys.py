@@ -16,6 +16,12 @@ filter = "query:update"
 command = "sh"
 drain = "web"
 drain_wait = "0s"
+
+[[event_handlers]]
+filter = "query:deploy"
+command = "true"
+drain = "web"
+drain_wait = "0s"
 """
 FAILED = "deploy failed: command ended with exit status: 3"
 
@@ -57,6 +63,22 @@ def try_deploys(cluster: Cluster) -> None:
         host.program = cluster.old if is_old else cluster.today
         host.start(*arguments, until="ready")
 
+    def expect_version(version: str | None) -> None:
+        def versions() -> list[str | None]:
+            return [it["version"] for it in host.get("/v1/deploys")["deploys"]]
+
+        wait("the host knows all instances", lambda: has_whole_view(host))
+        wait(f"the version is {version}", lambda: versions() == [version])
+
+    with step("the version of a host after a rollback"):
+        expect("passing")
+        expect_version(None)
+        host.swim("deploy", "web", "v1", "--watch=0s")
+        restart(is_old=False)
+        expect_version("v1")
+        restart(is_old=True)
+        restart(is_old=False)
+        expect_version(None)
     with step("a rolling deploy"):
         expect("passing")
         deploy("exit 3", error="failed")

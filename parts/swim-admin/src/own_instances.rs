@@ -1,13 +1,13 @@
-//! The gauge `swim_own_instances`: the instances of this agent, by service and status.
+//! The gauges with a series for each service of this agent: its instances, and their versions.
 //!
-//! It lacks those of other members, or the series of a cluster would grow with the square of its
-//! size.
+//! They lack the services of other members, or the series of a cluster would grow with the square
+//! of its size.
 
 use std::fmt::Write as _;
 use std::iter;
 
-use swim_catalog::Status;
 use swim_catalog::internal::Listings;
+use swim_catalog::{Catalog, Status};
 use swim_cluster::diagnostics::Metric;
 
 /// Each has a series, also without instances, so that a query can compare it with 0.
@@ -21,7 +21,8 @@ pub(crate) fn family() -> Metric {
 
 /// Returns the lines of one service after another. They count the status that `member` publishes.
 pub(crate) fn lines(all: Listings, member: String) -> impl Iterator<Item = String> + use<> {
-    let (name, mut own) = (family().name, all.filter(move |it| it.member() == member).peekable());
+    let own = all.filter(move |it| it.member() == member).map(|it| it.as_published());
+    let (name, mut own) = (family().name, own.peekable());
     iter::from_fn(move || {
         let first = own.next()?;
         let mut statuses = vec![first.status()];
@@ -36,4 +37,15 @@ pub(crate) fn lines(all: Listings, member: String) -> impl Iterator<Item = Strin
         }
         Some(text)
     })
+}
+
+pub(crate) fn versions_family() -> Metric {
+    let help = "Different versions on the live hosts of each `service` that this agent deploys. All \
+                unknown ones count as one.";
+    Metric::size("service_versions", 0, help)
+}
+
+pub(crate) fn versions_lines(catalog: &Catalog) -> impl Iterator<Item = String> + use<> {
+    let (name, counts) = (versions_family().name, catalog.count_versions().into_iter());
+    counts.map(move |(service, count)| format!("{name}{{service=\"{service}\"}} {count}\n"))
 }

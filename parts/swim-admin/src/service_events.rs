@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use crate::time::millis;
 
-/// An instance of a service is new, has another status, or is gone.
+/// An instance of a service is new, has another status or reason of maintenance, or is gone.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ServiceEvent")]
 pub struct ServiceEventBody {
@@ -97,7 +97,7 @@ impl ServiceEvents {
         loop {
             // The readers must keep up, and so must the protocol on this thread.
             tokio::task::yield_now().await;
-            let change = watch.next_info().await;
+            let change = watch.next_status().await;
             let Some(InfoChange { instance, is_gone, old_status, .. }) = change else { return };
             let is_dead = || {
                 let members = node.members();
@@ -107,7 +107,8 @@ impl ServiceEvents {
             let (status, reason) = match old_status {
                 _ if is_gone && is_dead() => ("critical", Some(MEMBER_IS_DEAD.to_owned())),
                 _ if is_gone => ("gone", None),
-                Some(old) if old == instance.status => continue,
+                // A member with many reasons publishes only some.
+                Some(old) if old == instance.status && instance.reason.is_none() => continue,
                 _ => (instance.status.as_str(), instance.reason),
             };
             let time = SystemTime::now();

@@ -7,9 +7,13 @@ import { SERVICES_URL } from './route.js';
 
 const firstNames = (names) => shortened(names.slice(0, 3)).join(', ') + (names.length > 3 ? ', …' : '');
 
-/** Names the services that are down, are degraded, have a warning, or have a failed deploy. */
+/** Names the services that are down, are degraded, have a warning, or have a failed or a missed deploy. */
 function serviceNotes(services, affected) {
-  const lists = Object.entries({ ...services?.troubledNames(), 'failed deploy': affected?.failed_deploys.names ?? [] });
+  const lists = Object.entries({
+    ...services?.troubledNames(),
+    'failed deploy': affected?.failed_deploys.names ?? [],
+    'missed deploy': affected?.missed_deploys.names ?? [],
+  });
   return lists.filter(([, names]) => names.length > 0).map(([word, names]) => `${word}: ${firstNames(names)}`);
 }
 

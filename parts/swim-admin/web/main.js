@@ -1,6 +1,7 @@
 // Entry point of the page: creates its parts, and the sources from which they get their data.
 
 import { getEvents, getJson } from './api.js';
+import { Deploys } from './deploys.js';
 import { Detail } from './detail.js';
 import { byId, el, printable, setText } from './dom.js';
 import { Events, MAX_STORED } from './events.js';
@@ -42,6 +43,7 @@ const table = new Table({
   onOtherRows: () => memberSource.hurry(),
 });
 const services = new Services({ openDetail: (name) => detail.open(name) });
+const deploys = new Deploys();
 const store = new Store({ visibleNames: () => table.visibleNames() });
 
 const infoSource = new Source({
@@ -56,6 +58,13 @@ const serviceSource = new Source({
   interval: 2_000,
   load: () => services.load(info),
   isShown: () => info?.services?.services > 0 || info?.services?.lost > 0 || services.all.length > 0,
+});
+const deploySource = new Source({
+  name: 'deploys',
+  panes: [byId('deploys')],
+  interval: 2_000,
+  load: () => deploys.load(),
+  isShown: () => info?.services?.deployed > 0 || deploys.all.length > 0,
 });
 const detailSource = new Source({
   name: 'details',
@@ -148,6 +157,7 @@ async function loadInfo() {
   const hasChanged = (field) => JSON.stringify(info[field]) !== JSON.stringify(previous?.[field]);
   if (hasChanged('members')) memberSource.hurry();
   if (hasChanged('services')) serviceSource.hurry();
+  if (hasChanged('affected')) deploySource.hurry();
   showInfo();
 }
 

@@ -170,6 +170,7 @@ impl Dispatcher {
             self.start_commands();
             self.write_journal();
             let due = self.next_due();
+            let advance = async { Some(self.journal.as_mut()?.advance(&self.missed).await) };
             tokio::select! {
                 // A new list comes first, so that later events go to the new handlers.
                 biased;
@@ -184,9 +185,7 @@ impl Dispatcher {
                 }
                 Some(ended) = self.commands.join_next() => self.finish(ended.ok()),
                 Ok(()) = started.changed() => self.journal.iter_mut().for_each(Journal::open),
-                Some(backlogs) = async { Some(self.journal.as_mut()?.advance(&self.missed).await) } => {
-                    self.restore_events(backlogs.unwrap_or_default());
-                }
+                Some(backlogs) = advance => self.restore_events(backlogs.unwrap_or_default()),
                 _ = &mut joined, if !self.has_joined => self.has_joined = true,
                 // Without handlers, no event wakes this thread.
                 item = events.next(), if !self.runners.is_empty() => match item {

@@ -29,8 +29,10 @@ pub struct Handler {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Draining {
     pub service: String,
-    /// The time that load balancers need to drop or add an instance.
-    pub wait: Duration,
+    /// The time that load balancers need to drop or add an instance, if it is configured.
+    pub wait: Option<Duration>,
+    /// The time for which clients of this host cache an answer. It adds to the wait.
+    pub dns_ttl: Duration,
 }
 
 /// The form in which a command gets its event.

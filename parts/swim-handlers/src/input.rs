@@ -85,6 +85,8 @@ fn to_json(trigger: &Trigger) -> Vec<u8> {
         Trigger::Service(instance) => Ok(instance.json.clone().into_bytes()),
         Trigger::User(event) => serde_json::to_vec(&json::user_event("user", event)),
         Trigger::Query(query, _) => serde_json::to_vec(&json::user_event("query", query.event())),
+        #[cfg(feature = "catalog")]
+        Trigger::Deploy(step) => serde_json::to_vec(&json::user_event("query", &step.event)),
     };
     // This cannot fail: `serde_json` rejects only maps whose keys are not text.
     text.unwrap_or_default()

@@ -128,6 +128,8 @@ impl Handlers {
         let (started, has_started) = watch::channel(());
         let (events, queries) = (node.events(), node.queries());
         let mut sources = Sources { events, queries, lists: list, started: has_started };
+        #[cfg(feature = "catalog")]
+        let records = deploy::publish_handlers(surroundings.catalog.clone(), lists.subscribe());
         let patience = watch::Sender::new(Patience::Short);
         let of_thread = patience.clone();
         let mut dispatcher = Dispatcher::new(surroundings, Arc::clone(&status), services);
@@ -155,6 +157,8 @@ impl Handlers {
             tokio::join!(storing, commands);
         };
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
+        #[cfg(feature = "catalog")]
+        runtime.spawn(swim_cluster::swim_transport::internal::boxed(records));
         thread::Builder::new().name("handlers".to_owned()).spawn(move || {
             runtime.block_on(run);
             // This kills the running commands.

@@ -66,7 +66,7 @@ impl Runner {
         for (number, trigger) in member_events.chain(others) {
             // An answer has counted its deciding handlers when the query arrived.
             let has_same_part = decides(&self.handler, &trigger) == decides(former, &trigger);
-            if self.handler.matches(&trigger) && has_same_part {
+            if self.handler.matches(&trigger) && has_same_part && !trigger.is_ordered_step() {
                 self.push(number, &trigger);
             } else {
                 unmatched += 1;

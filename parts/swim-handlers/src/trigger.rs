@@ -22,6 +22,19 @@ pub(crate) enum Trigger {
     User(UserEvent),
     /// It has an answer once its handlers are known.
     Query(ReceivedQuery, Option<Box<Answer>>),
+    #[cfg(feature = "catalog")]
+    Deploy(Box<OrderedStep>),
+}
+
+/// A step of `swim deploy`.
+#[cfg(feature = "catalog")]
+#[derive(Debug)]
+pub(crate) struct OrderedStep {
+    pub(super) query: ReceivedQuery,
+    /// As the command gets it: with the name of its handler's query, and the version as the
+    /// payload.
+    pub(super) event: UserEvent,
+    pub(super) order: swim_catalog::internal::deploy::DeployOrder,
 }
 
 /// A member event, with the metadata that the member had then. Its command may run much later.
@@ -198,6 +211,8 @@ impl Trigger {
             Self::Service(_) => "service",
             Self::User(_) => "user",
             Self::Query(..) => "query",
+            #[cfg(feature = "catalog")]
+            Self::Deploy(_) => "query",
         }
     }
 
@@ -208,6 +223,11 @@ impl Trigger {
             Self::Service(instance) => instance.status == ServiceChange::GONE,
             _ => false,
         }
+    }
+
+    /// Returns true for a step of `swim deploy`, which is meant for one handler alone.
+    pub(super) fn is_ordered_step(&self) -> bool {
+        self.query().is_some() && !matches!(self, Self::Query(..))
     }
 
     /// Returns true for a query whose sender waits no longer.
@@ -221,12 +241,16 @@ impl Trigger {
             Self::Member(_) | Self::Key(_) | Self::Service(_) => None,
             Self::User(event) => Some(event),
             Self::Query(query, _) => Some(query.event()),
+            #[cfg(feature = "catalog")]
+            Self::Deploy(step) => Some(&step.event),
         }
     }
 
     pub(super) fn query(&self) -> Option<&ReceivedQuery> {
         match self {
             Self::Query(query, _) => Some(query),
+            #[cfg(feature = "catalog")]
+            Self::Deploy(step) => Some(&step.query),
             _ => None,
         }
     }

@@ -22,10 +22,10 @@ const LONG_QUEUE: usize = 256;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Admitted {
     /// None, because earlier ones may still come from the journal.
-    NoEvents,
+    Nothing,
     /// Those that are neither late nor from before the start. The others wait for the join.
-    LiveEvents,
-    AllEvents,
+    Live,
+    All,
 }
 
 #[derive(Debug, Default)]
@@ -125,7 +125,7 @@ impl UserQueue {
             (false, false) => false,
             _ => running.name == event.name,
         };
-        admitted >= if is_delayed(event) { Admitted::AllEvents } else { Admitted::LiveEvents }
+        admitted >= if is_delayed(event) { Admitted::All } else { Admitted::Live }
             && !self.running.iter().filter_map(|(_, it)| event_of(it)).any(is_in_the_way)
     }
 
@@ -217,9 +217,9 @@ pub(super) mod tests {
     fn late_events_run_one_by_one() {
         let events =
             [("a", false), ("a", true), ("b", true), ("a", false), ("a", false), ("c", false)];
-        assert_eq!(rounds(&events, Admitted::AllEvents), [vec![1, 6], vec![2], vec![3, 4, 5]]);
-        assert_eq!(rounds(&events, Admitted::LiveEvents), [[1, 6]]);
-        assert!(rounds(&events, Admitted::NoEvents).is_empty());
+        assert_eq!(rounds(&events, Admitted::All), [vec![1, 6], vec![2], vec![3, 4, 5]]);
+        assert_eq!(rounds(&events, Admitted::Live), [[1, 6]]);
+        assert!(rounds(&events, Admitted::Nothing).is_empty());
     }
 
     #[test]
@@ -227,12 +227,12 @@ pub(super) mod tests {
         let (mut former, mut queue, first) =
             (UserQueue::default(), UserQueue::default(), numbered(1, "a", true));
         former.push(&first);
-        former.pop(Admitted::AllEvents);
+        former.pop(Admitted::All);
         queue.inherit_running(7, &former);
         queue.push(&numbered(2, "a", true));
-        assert!(queue.pop(Admitted::AllEvents).is_none());
+        assert!(queue.pop(Admitted::All).is_none());
         queue.finish_inherited(7, &first);
-        assert!(queue.pop(Admitted::AllEvents).is_some());
+        assert!(queue.pop(Admitted::All).is_some());
     }
 
     #[test]
@@ -240,7 +240,7 @@ pub(super) mod tests {
         for (bytes, count) in [(0, 32_768), (65_534, 256)] {
             let (mut queue, event) = (UserQueue::default(), event(&vec![0; bytes]));
             assert!((0..count).all(|_| queue.push(&event)) && !queue.push(&event));
-            queue.pop(Admitted::AllEvents);
+            queue.pop(Admitted::All);
             assert!(queue.push(&event) && !queue.push(&event));
         }
     }
@@ -250,6 +250,6 @@ pub(super) mod tests {
         let (mut queue, earlier, later) = (UserQueue::default(), event(b"1"), event(b"2"));
         while queue.push(&later) {}
         assert_eq!(queue.prepend(vec![Arc::clone(&earlier)]), 1);
-        assert!(Arc::ptr_eq(&queue.pop(Admitted::AllEvents).unwrap(), &earlier));
+        assert!(Arc::ptr_eq(&queue.pop(Admitted::All).unwrap(), &earlier));
     }
 }

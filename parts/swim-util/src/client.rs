@@ -35,6 +35,15 @@ impl Client {
     }
 }
 
+/// Returns the name of this process's user, if the system shows it.
+pub fn own_user_name() -> Option<String> {
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let uid =
+        status.lines().find_map(|line| line.strip_prefix("Uid:")?.split_whitespace().next())?;
+    let users = fs::read("/etc/passwd").ok()?;
+    user_name(&String::from_utf8_lossy(&users), uid.parse().ok()?).map(str::to_owned)
+}
+
 /// Finds a user in lines of the form `NAME:PASSWORD:UID:...`.
 fn user_name(users: &str, uid: u32) -> Option<&str> {
     users.lines().filter(|line| !line.starts_with('#')).find_map(|line| {

@@ -55,6 +55,20 @@ class Services(PageTest):
         event = "web (<b>1) on b is in maintenance"
         until("the maintenance is an event", lambda: event in self.text("#events"))
 
+    def test_deploys_show_their_versions_as_text(self) -> None:
+        config = self.lab.folder / "deploy.toml"
+        handler = 'filter = "query:deploy"\ncommand = "grep v"\ndrain = "web"\ndrain_wait = "0s"'
+        config.write_text(f'[[services]]\nname = "web"\nport = 80\n[[event_handlers]]\n{handler}')
+        a = self.agent("a", "--config", str(config))
+        self.open(a)
+        until("the host has a record", lambda: "version unknown" in self.text("#deploys"))
+        until("a deploy works", lambda: not a.run("deploy", "web", "<b>v1", "--watch=0s").returncode)
+        a.run("deploy", "web", "2")
+        until("the failure shows", lambda: "exit status: 1" in self.text("#deploy-list"))
+        self.assertIn("before: <b>v1", self.text("#deploy-list"))
+        self.until_headline("warning", "1 service with a failed deploy")
+        self.picture("deploys")
+
     def test_service_of_a_dead_member_stays_a_problem(self) -> None:
         a, b, _ = self.cluster("a", "b", "c")
         b.swim("service", "add", "db", "--port=5432")

@@ -1,4 +1,4 @@
-//! Tests of rolling deploys: handlers with `drain`, and `swim query --service`.
+//! Tests of rolling deploys: handlers with `drain`, `swim deploy` and `swim query --service`.
 #![cfg(unix)]
 
 use std::fs;
@@ -237,6 +237,124 @@ fn background_processes_outlive_only_a_success() {
     a.process.kill();
     touch(&place.join("go"));
     until("it can still write", || place.join("wrote").exists());
+}
+
+/// Runs `swim deploy`. The version is a command that prints the one for the check.
+fn swim_deploy(agent: &Agent, version: &str, args: &[&str]) -> Output {
+    let mut command = agent.command(&[&["deploy", "web", version, "--watch=0s"], args].concat());
+    command.env("SUDO_USER", "ana").output().unwrap()
+}
+
+/// Waits until the hosts have these records, each as `VERSION/BEFORE/RESULT`.
+fn until_records(agent: &Agent, expected: &[&str]) {
+    let record = |it: &Value| {
+        ["version", "before", "result"].map(|key| it[key].as_str().unwrap_or("")).join("/")
+    };
+    until(&format!("{} has the records {expected:?}", agent.name), || {
+        let body = agent.get("/v1/deploys");
+        Vec::from_iter(body["deploys"].as_array().unwrap().iter().map(record)) == expected
+    });
+}
+
+#[test]
+fn failed_run_says_how_to_resume_and_undo() {
+    let site = Site::new("deploy-command");
+    let [a, mut b] = site.hosts(["a", "b"], AT_ONCE);
+    until_records(&a, &["//none"; 2]);
+    succeeded(&swim_deploy(&a, "echo v1", &["--record-only"]));
+    let version = "[ $SWIM_SELF_NAME = a -o -e go ] && echo v2";
+    let failed = swim_deploy(&a, version, &["--format=json"]);
+    assert_fails(&failed, 1, "b: command ended with exit status: 1: see the log of the agent b");
+    let summary: Value = serde_json::from_str(stdout(&failed).lines().last().unwrap()).unwrap();
+    assert_eq!((&summary["succeeded"], &summary["failed"]), (&json!(["a"]), &json!(["b"])));
+    let [resume, undo] = ["resume", "undo"].map(|it| text(&summary[it]));
+    assert!(resume.starts_with(&format!("swim deploy web '{version}' --if-different --watch 0s")));
+    assert!(undo.starts_with("swim deploy web 'echo v1' --if-different"), "{undo}");
+    assert!(a.ok(&["info"]).lines().next().unwrap().contains("1 service with a failed deploy"));
+    until("the history has it", || a.ok(&["info", "b"]).contains("-> maintenance (deploy failed"));
+
+    b.process.kill();
+    let b = site.start("b", &[]);
+    until_records(
+        &a,
+        &["ok", "failed"].map(|it| format!("{version}/echo v1/{it}")).each_ref().map(|it| &**it),
+    );
+    b.until_synced();
+    touch(&site.path("go"));
+    let printed = succeeded(&swim_deploy(&a, version, &["--if-different"]));
+    assert!(printed.contains("done: 1 host, and 1 had the version already."), "{printed}");
+    assert_eq!(site.log(), "abb");
+    assert!(a.ok(&["deploys", "web"]).contains("ana@a"));
+    assert!(b.until_log("deploy: done").contains("ana@a"));
+
+    succeeded(&deploy(&a, "echo v3", &["--member=a"]));
+    until_records(&a, &[&format!("/{version}/ok"), &format!("{version}/echo v1/ok")]);
+}
+
+#[test]
+fn signal_spares_a_host_before_its_command() {
+    let site = Site::new("deploy-hangup");
+    let [a] = site.hosts(["a"], "drain_wait = '10m'");
+    until_records(&a, &["//none"]);
+    let mut run = Process::start(a.command(&["deploy", "web", "echo v2"]));
+    a.until_log("took the service out");
+    run.signal(Signal::TERM);
+    assert_eq!(run.wait().code(), Some(1));
+    assert!(run.stdout().contains("To resume: swim deploy web 'echo v2' --if-different"));
+    until_states(&a, &["passing"]);
+    until_records(&a, &["//none"]);
+    assert_eq!(site.log(), "");
+}
+
+#[test]
+fn absent_host_is_named_and_gets_no_clients() {
+    let site = Site::new("deploy-absent");
+    let [a, _b, mut c] = site.hosts(["a", "b", "c"], AT_ONCE);
+    until_records(&a, &["//none"; 3]);
+    succeeded(&swim_deploy(&a, "echo v1", &["--record-only"]));
+    c.process.signal(Signal::TERM);
+    c.process.wait();
+    until_states(&a, &["passing"; 2]);
+    assert_fails(&swim_deploy(&a, "echo v2", &["--member=c"]), 1, "no live host is selected");
+    let printed = succeeded(&swim_deploy(&a, "echo v2", &[]));
+    assert!(printed.contains("skipped: c (left)"), "{printed}");
+    let _c = site.start("c", &[]);
+    until_states(&a, &["passing", "passing", "missed a deploy"]);
+    assert!(a.ok(&["info"]).lines().next().unwrap().contains("has missed a deploy"));
+    assert_eq!(a.get("/v1/sd/prometheus").as_array().unwrap().len(), 3);
+    succeeded(&swim_deploy(&a, "echo v2", &["--member=c"]));
+    until_states(&a, &["passing"; 3]);
+}
+
+#[test]
+fn deploy_runs_only_the_handler_of_its_service() {
+    let site = Site::new("deploy-two-services");
+    let others = ["filter = 'query:deploy'\ndrain = 'api'", "filter = 'query'"];
+    let others = others.map(|keys| handler_table(&shell_in(&site.place, "touch other"), keys));
+    let [a] = site.hosts(["a"], &format!("{AT_ONCE}\n{}", others.concat()));
+    until_records(&a, &["//none"; 2]);
+    assert_fails(&deploy(&a, "echo v2", &[]), 1, "would also update api on a");
+    assert_fails(&swim_deploy(&a, "echo v2", &["--skip=b"]), 1, "no member is named b");
+    assert_fails(&swim_deploy(&a, "v\n", &[]), 2, "printable");
+    succeeded(&swim_deploy(&a, "echo v2", &[]));
+    until_records(&a, &["//none", "echo v2//ok"]);
+    assert!(!site.path("other").exists());
+
+    a.ok(&["service", "add", "db", "--port=1"]);
+    until("it refuses", || {
+        stderr(&a.run(&["deploy", "db", "v2"])).contains("a: it has no handler")
+    });
+}
+
+#[test]
+fn slow_start_needs_no_short_interval() {
+    let site = Site::new("deploy-slow-start");
+    let [a] = site.hosts(["a"], AT_ONCE);
+    until_records(&a, &["//none"]);
+    let mut run = Process::start(a.command(&["deploy", "web", "echo starting", "--watch=0s"]));
+    a.until_log("check fails");
+    fs::write(site.version_file("a"), "v2").unwrap();
+    assert!(run.wait().success());
 }
 
 #[test]

@@ -106,9 +106,9 @@ fn other_user_only_reads_and_reports() {
     let mut allowed = site.requests();
     allowed.retain(|request| status(&site.http, request, "") != 403);
     allowed.sort();
-    let expected = "GET /healthz,GET /metrics,GET /readyz,GET /v1/events,GET /v1/info,\
-        GET /v1/members,GET /v1/members/a,GET /v1/openapi.json,GET /v1/rtt,GET /v1/sd/prometheus,\
-        GET /v1/series,GET /v1/services,POST /v1/services/report";
+    let expected = "GET /healthz,GET /metrics,GET /readyz,GET /v1/deploys,GET /v1/events,\
+        GET /v1/info,GET /v1/members,GET /v1/members/a,GET /v1/openapi.json,GET /v1/rtt,\
+        GET /v1/sd/prometheus,GET /v1/series,GET /v1/services,POST /v1/services/report";
     assert_eq!(allowed.join(","), expected);
     let report = r#"{"id": "job", "passing": true}"#;
     assert_eq!(status(&site.http, "POST /v1/services/report", report), 200);

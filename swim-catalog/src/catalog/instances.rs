@@ -7,7 +7,6 @@ use swim_cluster::diagnostics::Impairment;
 
 use super::Catalog;
 use crate::instance::{Instance, InstanceInfo};
-use crate::view::listing::Listing;
 use crate::view::selection::{Policy, Selection};
 use crate::view::watch::Watch;
 
@@ -39,7 +38,7 @@ impl Catalog {
         let candidates = self.index().candidates(&service.to_ascii_lowercase());
         let selection = Selection { needs_ip: true, needs_port: true, ..Selection::HEALTHY };
         let chosen = candidates.choose(&selection);
-        chosen.into_iter().filter_map(Listing::instance).map(Arc::new).collect()
+        chosen.into_iter().filter_map(|it| it.as_published().instance()).map(Arc::new).collect()
     }
 
     /// Returns the instances of one service or of all that [`choose`](Self::choose) avoids, by

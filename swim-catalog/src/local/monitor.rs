@@ -16,6 +16,9 @@ use crate::status::Status;
 /// A timer that is this late shows that the agent did not run. Waiting reports then get this long.
 pub(crate) const STANDSTILL: Duration = Duration::from_secs(1);
 
+/// Time for which a check stays [hurried](Monitor::hurry).
+const HURRY_TIME: Duration = Duration::from_secs(2);
+
 /// Is called when a check has a new state to store. It gets the verdict if the status has changed.
 pub(crate) type Listener = Box<dyn Fn(Option<Verdict>) + Send + Sync>;
 
@@ -43,6 +46,8 @@ struct Health {
     owner: Option<u32>,
     /// The latest result before the thresholds, unless the check was restarted since.
     last_result: Option<Status>,
+    /// Until then, a check that is not healthy runs each second.
+    hurried_until: Instant,
 }
 
 impl Health {
@@ -58,6 +63,7 @@ impl Health {
             report: None,
             owner: None,
             last_result: None,
+            hurried_until: now,
         }
     }
 
@@ -197,12 +203,27 @@ impl Monitor {
         Arc::new(Self { plan: Arc::clone(&self.plan), health, running: OnceLock::new() })
     }
 
-    /// Returns a copy that has not started yet, and has no [last result](Self::last_result). Returns
-    /// `None` for a check that is stopped.
+    /// Returns a [hurried](Self::hurry) copy that has not started yet, and has no
+    /// [last result](Self::last_result). Returns `None` for a check that is stopped.
     pub(crate) fn restarted(&self) -> Option<Arc<Self>> {
         self.running.get()?;
+        self.hurry();
         let health = Mutex::new(Health { last_result: None, ..lock(&self.health).clone() });
         Some(Arc::new(Self { plan: Arc::clone(&self.plan), health, running: OnceLock::new() }))
+    }
+
+    /// Makes the check run each second for a moment, until it is healthy. Returns true if it does
+    /// so already.
+    pub(crate) fn hurry(&self) -> bool {
+        let now = Instant::now();
+        std::mem::replace(&mut lock(&self.health).hurried_until, now + HURRY_TIME) > now
+    }
+
+    /// Returns true if its last run has not shown a healthy service.
+    pub(crate) fn needs_repeat(&self) -> bool {
+        let Health { last_result, verdict, .. } = &*lock(&self.health);
+        let is_bad = |result: Status| !result.is_healthy() || !verdict.status.is_healthy();
+        self.plan.ttl().is_none() && last_result.is_some_and(is_bad)
     }
 
     pub(crate) fn last_result(&self) -> Option<Status> {
@@ -335,6 +356,9 @@ async fn probe(monitor: Weak<Monitor>, mut runner: Runner) {
             monitor.postpone_removal();
         }
         monitor.record(status, &output);
+        if monitor.needs_repeat() && lock(&monitor.health).hurried_until > Instant::now() {
+            runner.repeat_soon();
+        }
     }
 }
 

@@ -1,7 +1,8 @@
 //! Writes the keys of this member's instances.
 //!
 //! A status must always get through, and a reason is a help for operators. So reasons have a small
-//! share of the member's keys, and all of them give way when a size limit refuses a write.
+//! share of the member's keys, and all of them give way when a size limit refuses a write. The keys
+//! of deploys give way next.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +10,6 @@ use std::sync::Arc;
 use swim_cluster::Node;
 use swim_cluster::kv::{Batch, KvError};
 
-use crate::published_mark::PublishedMark;
 use crate::record::{Reason, encode, key};
 use crate::service::Service;
 use crate::status::Status;
@@ -34,11 +34,13 @@ type Explained = BTreeMap<String, Publication>;
 pub(crate) struct Publisher {
     node: Node,
     explained: Explained,
+    /// The keys of deploys that wait for the next write. `None` removes one.
+    staged: BTreeMap<String, Option<Vec<u8>>>,
 }
 
 impl Publisher {
     pub(crate) fn new(node: Node) -> Self {
-        Self { node, explained: Explained::new() }
+        Self { node, explained: Explained::new(), staged: BTreeMap::new() }
     }
 
     /// Returns the error that [`write`](Self::write) would return now, and changes nothing.
@@ -50,28 +52,36 @@ impl Publisher {
     pub(crate) async fn write(&mut self, updates: &[Update]) -> Result<(), KvError> {
         let kv = self.node.kv();
         let (batch, explained) = self.with_reasons(updates);
-        match kv.update(|it| *it = batch).await {
-            Ok(_) => self.explained = explained,
-            Err(error) if explained.is_empty() => return Err(error),
-            Err(_) => {
-                kv.update(|it| *it = self.without_reasons(updates)).await?;
-                self.explained.clear();
-            }
+        if kv.update(|it| *it = self.with_staged(batch)).await.is_ok() {
+            self.explained = explained;
+            self.staged.clear();
+            return Ok(());
         }
+        if kv.update(|it| *it = self.with_staged(self.without_reasons(updates))).await.is_ok() {
+            self.staged.clear();
+        } else {
+            // Their former values would be false.
+            let mut batch = self.without_reasons(updates);
+            self.staged.keys().for_each(|key| batch.remove(key));
+            kv.update(|it| *it = batch).await?;
+        }
+        self.explained.clear();
         Ok(())
     }
 
-    pub(crate) async fn write_mark(
-        &self,
-        service: &str,
-        mark: Option<PublishedMark>,
-    ) -> Result<(), KvError> {
-        let key = format!("{}{service}", PublishedMark::PREFIX);
-        let change = |batch: &mut Batch| match mark {
-            Some(mark) => batch.set(key, serde_json::to_vec(&mark).expect("its fields are text")),
-            None => batch.remove(key),
-        };
-        self.node.kv().update(change).await.map(drop)
+    /// Adds a key to the next write.
+    pub(crate) fn stage(&mut self, key: String, value: Option<Vec<u8>>) {
+        self.staged.insert(key, value);
+    }
+
+    fn with_staged(&self, mut batch: Batch) -> Batch {
+        for (key, value) in &self.staged {
+            match value {
+                Some(value) => batch.set(key, value),
+                None => batch.remove(key),
+            }
+        }
+        batch
     }
 
     fn with_reasons(&self, updates: &[Update]) -> (Batch, Explained) {

@@ -8,5 +8,6 @@ pub(crate) mod index;
 mod key;
 pub(crate) mod listing;
 pub(crate) mod member_versions;
+pub(crate) mod missed_deploys;
 pub(crate) mod selection;
 pub(crate) mod watch;

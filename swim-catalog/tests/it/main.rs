@@ -16,6 +16,7 @@ mod grpc;
 mod index;
 mod kinds;
 mod minority;
+mod missed_deploys;
 mod newcomers;
 mod outputs;
 mod priorities;

@@ -9,6 +9,8 @@ pub struct Run {
     pub epoch: Option<u32>,
     /// That of the start before it, by any release.
     pub former_epoch: Option<u32>,
+    /// That of the first start after the last one by a release without records of deploys.
+    pub deploys_since: Option<u32>,
 }
 
 /// Returns the ID of this boot of the host. Only Linux has one.

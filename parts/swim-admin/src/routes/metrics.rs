@@ -80,11 +80,17 @@ fn own_instances_to_text(
     admin: &Admin,
     is_openmetrics: bool,
 ) -> Option<impl Iterator<Item = String> + use<>> {
-    use crate::own_instances::{family, lines};
+    use crate::own_instances::{family, lines, versions_family, versions_lines};
 
-    let (all, mut header) = (admin.catalog.as_ref()?.listings(None), String::new());
-    write_header(&mut header, &family(), is_openmetrics);
-    Some(iter::once(header).chain(lines(all, admin.node.name().to_owned())))
+    let catalog = admin.catalog.as_ref()?;
+    let header = |family| {
+        let mut header = String::new();
+        write_header(&mut header, &family, is_openmetrics);
+        iter::once(header)
+    };
+    let instances = lines(catalog.listings(None), admin.node.name().to_owned());
+    let versions = header(versions_family()).chain(versions_lines(catalog));
+    Some(header(family()).chain(instances).chain(versions))
 }
 
 /// Returns the metrics of the node and of this endpoint.

@@ -7,6 +7,8 @@
 //! are part of the description. Incarnations are decimal strings, because JavaScript's numbers
 //! cannot hold all of them exactly. Times are RFC 3339.
 
+#[cfg(feature = "catalog")]
+pub mod deploys;
 pub mod events;
 pub mod force_leave;
 pub mod health;
@@ -135,6 +137,7 @@ fn catalog_routes() -> Vec<Route> {
             changes::describe_maintenance,
         ),
         route(POST, "/v1/services/report", REPORT, changes::report, changes::describe_report),
+        route(GET, "/v1/deploys", Read, deploys::list, deploys::describe),
         route(POST, "/v1/maintenance", Full, maintenance::set, maintenance::describe),
         route(GET, "/v1/sd/prometheus", Read, prometheus::targets, prometheus::describe_targets),
     ]

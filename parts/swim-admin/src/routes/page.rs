@@ -42,6 +42,7 @@ files! {
     "/web/main.js" SCRIPT "main.js",
     "/web/api.js" SCRIPT "api.js",
     "/web/clock.js" SCRIPT "clock.js",
+    "/web/deploys.js" SCRIPT "deploys.js",
     "/web/detail.js" SCRIPT "detail.js",
     "/web/dom.js" SCRIPT "dom.js",
     "/web/events.js" SCRIPT "events.js",

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use clap::Command;
 
 /// The headings, each with its commands. A command that is in no group comes last, under [`OTHER`].
-const GROUPS: [(&str, &[&str]); 6] = [
+const GROUPS: [(&str, &[&str]); 7] = [
     ("Set up a host", &["init", "invite"]),
     ("Run an agent", &["agent", "check-config", "ready", "reload", "maintenance", "leave", "demo"]),
     (
@@ -14,6 +14,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ),
     ("Change the members", &["join", "force-leave"]),
     ("Share data", &["meta", "kv", "service", "services", "event", "query"]),
+    ("Update services", &["deploy", "deploys"]),
     ("Encrypt", &["keygen", "keys", "tls"]),
 ];
 const OTHER: &str = "Other";

@@ -57,7 +57,7 @@ pub(crate) fn run(Args { switch, reason, client }: &Args) -> Result<(), Failure>
     let HostMaintenanceBody { name, not_stored } = answer.parse()?;
     warn_if_not_stored(not_stored);
     if !on {
-        super::deploy_marks::warn_of_marks(client, &name);
+        super::rollout::records::warn_of_marks(client, &name);
     }
     Ok(())
 }

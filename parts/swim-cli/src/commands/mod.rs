@@ -5,7 +5,9 @@
 mod completions;
 mod debug;
 #[cfg(feature = "catalog")]
-mod deploy_marks;
+mod deploy;
+#[cfg(feature = "catalog")]
+mod deploys;
 mod event;
 mod event_line;
 mod force_leave;
@@ -27,6 +29,7 @@ pub(crate) mod query;
 mod reachability;
 mod ready;
 mod reload;
+mod rollout;
 mod rtt;
 #[cfg(feature = "catalog")]
 mod service;
@@ -63,6 +66,10 @@ pub enum Command {
     Services(services::Args),
     #[cfg(feature = "catalog")]
     Maintenance(maintenance::Args),
+    #[cfg(feature = "catalog")]
+    Deploy(deploy::Args),
+    #[cfg(feature = "catalog")]
+    Deploys(deploys::Args),
     Monitor(monitor::Args),
     Top(top::Args),
     Completions(completions::Args),
@@ -97,6 +104,10 @@ pub fn run(command: Command, program: fn() -> clap::Command) -> Result<(), Failu
         Command::Services(args) => services::run(&args),
         #[cfg(feature = "catalog")]
         Command::Maintenance(args) => maintenance::run(&args),
+        #[cfg(feature = "catalog")]
+        Command::Deploy(args) => deploy::run(&args),
+        #[cfg(feature = "catalog")]
+        Command::Deploys(args) => deploys::run(&args),
         Command::Monitor(args) => monitor::run(&args),
         Command::Top(args) => top::run(&args),
         Command::Completions(args) => completions::run(&args, program()),

@@ -339,7 +339,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
             let note = "the host stays in maintenance until `swim maintenance off`";
             output::failure::print_stderr(note);
         }
-        super::deploy_marks::warn_of_marks(client, &info.name);
+        super::rollout::records::warn_of_marks(client, &info.name);
     }
     Ok(())
 }

@@ -11,7 +11,6 @@ use crate::settings::report::{Place, Report};
 use crate::settings::setting::Input;
 
 const KEYS: [&str; 5] = ["filter", "command", "timeout", "drain", "drain_wait"];
-const DEFAULT_DRAIN_WAIT: Duration = Duration::from_secs(5);
 
 /// A handler, and its timeout if it has its own.
 #[derive(Debug, Clone, PartialEq)]
@@ -122,7 +121,7 @@ fn read_draining(
     }
     let wait = wait.and_then(|entry| kind::time("0s"..="10m").read(entry, report));
     let service = kind::text("SERVICE", service_name).read(drain?, report)?;
-    Some(Draining { service, wait: wait.unwrap_or(DEFAULT_DRAIN_WAIT) })
+    Some(Draining { service, wait, dns_ttl: Duration::ZERO })
 }
 
 #[cfg(feature = "catalog")]

@@ -92,6 +92,18 @@ impl Settings {
     }
 
     pub fn handlers(&self) -> Vec<Handler> {
-        self.event_handlers.iter().map(|it| it.handler(self.event_handler_timeout)).collect()
+        self.handlers_after(self)
+    }
+
+    /// Returns the handlers for an agent that keeps the `dns_ttl` of its `start`.
+    #[cfg_attr(not(feature = "catalog"), expect(unused_variables, reason = "it has no DNS"))]
+    pub fn handlers_after(&self, start: &Self) -> Vec<Handler> {
+        let handlers = self.event_handlers.iter().map(|it| it.handler(self.event_handler_timeout));
+        #[cfg(feature = "catalog")]
+        let handlers = handlers.map(|mut handler| {
+            handler.drain.iter_mut().for_each(|it| it.dns_ttl = start.dns_ttl);
+            handler
+        });
+        handlers.collect()
     }
 }

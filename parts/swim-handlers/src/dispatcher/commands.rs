@@ -41,20 +41,20 @@ pub(super) struct Ended {
     has_failed: bool,
 }
 
-#[cfg_attr(not(feature = "catalog"), expect(unused_variables, reason = "only deploys need it"))]
 async fn run(
     surroundings: &Surroundings,
     handler: &Handler,
     trigger: &Trigger,
-    [stopping, terminate]: [watch::Receiver<bool>; 2],
+    signals: [watch::Receiver<bool>; 2],
     quota: Quota,
 ) -> Result<(), Failed> {
     #[cfg(feature = "catalog")]
     if let Some(draining) = &handler.drain {
         let step =
-            crate::deploy::Step { surroundings, handler, draining, trigger, stopping, terminate };
+            crate::deploy::step::Step::new(surroundings, handler, draining, trigger, signals);
         return Box::pin(step.run(quota)).await;
     }
+    let [_, terminate] = signals;
     command::run(surroundings, handler, trigger, terminate, quota).await
 }
 
@@ -120,8 +120,9 @@ impl Dispatcher {
                 drop(terminate.wait_for(|is_due| *is_due).await);
                 sleep(TERMINATE_TIME).await;
             };
+            let ended = run(&surroundings, handler, trigger, signals, quota.clone());
             let has_failed = tokio::select! {
-                result = run(&surroundings, handler, trigger, signals, quota.clone()) => result.is_err(),
+                result = ended => result.is_err(),
                 () = killed => true,
             };
             Ended { command, has_failed }

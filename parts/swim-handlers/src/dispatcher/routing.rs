@@ -144,6 +144,14 @@ impl Dispatcher {
     }
 
     pub(super) fn dispatch_query(&mut self, query: ReceivedQuery) {
+        #[cfg(feature = "catalog")]
+        if query.name() == swim_catalog::internal::deploy::DeployOrder::QUERY {
+            let step = crate::deploy::orders::handle(query, &self.runners, &self.surroundings);
+            if let Some((runner, step)) = step {
+                self.dispatch_to(step, |it| it.id == runner);
+            }
+            return;
+        }
         let bare = Trigger::Query(query.clone(), None);
         let matching = self.runners.iter().filter(|it| it.handler.matches(&bare));
         let naming = matching.clone().filter(|it| it.handler.names_query(query.name()));

@@ -33,9 +33,9 @@ fn restore(
 impl Dispatcher {
     pub(super) fn admitted(&self) -> Admitted {
         match &self.journal {
-            Some(journal) if !journal.is_open() => Admitted::NoEvents,
-            _ if self.has_joined => Admitted::AllEvents,
-            _ => Admitted::LiveEvents,
+            Some(journal) if !journal.is_open() => Admitted::Nothing,
+            _ if self.has_joined => Admitted::All,
+            _ => Admitted::Live,
         }
     }
 
@@ -114,7 +114,8 @@ impl LastWrite {
                 biased;
                 backlogs = self.journal.advance(&self.missed) => {
                     let queues = self.queues.iter_mut().map(|(_, it, queue)| (&**it, queue));
-                    restore(&self.journal, backlogs.unwrap_or_default(), queues.collect(), &self.missed);
+                    let backlogs = backlogs.unwrap_or_default();
+                    restore(&self.journal, backlogs, queues.collect(), &self.missed);
                 }
                 item = events.next(), if !has_ended => match item {
                     Some(item) => self.add(item),

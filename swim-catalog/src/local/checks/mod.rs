@@ -71,6 +71,11 @@ impl Runner {
         }
     }
 
+    /// Lets the next run begin within a second.
+    pub(crate) fn repeat_soon(&mut self) {
+        self.schedule.repeat_soon();
+    }
+
     /// Returns true if the last result only says that the agent cannot run the check.
     pub(crate) fn is_delayed(&self) -> bool {
         self.schedule.is_delayed()

@@ -31,7 +31,8 @@ pub(crate) struct Turn {
 
 impl Disk {
     pub(crate) fn new(node: &Node, data_dir: Option<&Path>) -> Self {
-        let files = Arc::new(Mutex::new(data_dir.map(|it| Files::new(DataDir::of(node), it))));
+        let files = data_dir.map(|it| Files::new(DataDir::of(node), node.run(), it));
+        let files = Arc::new(Mutex::new(files));
         Self { directory: DataDir::of(node), files, access: watch::Sender::new(None) }
     }
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::published_mark::{DEPLOY_RUNS, PublishedMark};
+use crate::published_mark::{MarkState, PublishedMark};
 
 /// The key at the top of `services.extended.json`. It has a list, because the keys of an object
 /// would be salvaged as services.
@@ -30,12 +30,21 @@ pub(crate) struct Mark {
     /// The ID and the start of the command's process, which outlives a killed agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) process: Option<(u32, u64)>,
+    #[serde(skip)]
+    pub(crate) is_running: bool,
+    /// Only published, because the output of a check may be in it.
+    #[serde(skip)]
+    pub(crate) cause: String,
 }
 
 impl Mark {
-    pub(crate) fn to_published(&self, is_running: bool) -> PublishedMark {
-        let reason = if is_running { DEPLOY_RUNS } else { &self.reason };
-        PublishedMark { query: self.query.clone(), reason: reason.to_owned() }
+    pub(crate) fn to_published(&self) -> PublishedMark {
+        let state = if self.is_running {
+            MarkState::Running
+        } else {
+            MarkState::Failed(self.reason.clone())
+        };
+        PublishedMark { query: self.query.clone(), state, cause: self.cause.clone() }
     }
 }
 

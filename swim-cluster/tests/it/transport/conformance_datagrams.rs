@@ -99,7 +99,11 @@ async fn flipped_byte_is_named_beside_its_effects() {
     let flip: Fault =
         |it| it.bytes.iter_mut().rev().skip(16).take(1).for_each(|byte| *byte ^= 0x80);
     let report = run(flip).await;
-    assert_eq!(report.failed(), [Check::SmallEvents, Check::Datagrams], "{report}");
+    assert_eq!(
+        report.failed(),
+        [Check::SmallKeys, Check::SmallEvents, Check::Datagrams],
+        "{report}"
+    );
     assert!(report.to_string().contains("garbled"), "{report}");
 }
 

@@ -194,7 +194,7 @@ impl<'a> Site<'a> {
             Change::Overlay(overlay) => stored.overlay = overlay,
             Change::EventClock(clock) => stored.event_clock = stored.event_clock.max(clock),
             Change::StartOfEvents(ltime) => {
-                events.complete_above = events.complete_above.max(Some(ltime))
+                events.complete_above = events.complete_above.max(Some(ltime));
             }
             other => panic!("the simulator cannot store {other:?}"),
         }

@@ -22,6 +22,9 @@ pub struct Affected {
     pub warning_services: Names,
     /// Services that a failed deploy keeps out on a live member.
     pub failed_deploys: Names,
+    /// Services with a live host that has missed a deploy.
+    #[serde(default)]
+    pub missed_deploys: Names,
 }
 
 /// Some members or services.
@@ -56,6 +59,7 @@ pub(super) fn find(admin: &Admin) -> Affected {
     if let Some(catalog) = &admin.catalog {
         add_services(catalog, &mut affected);
         catalog.failed_deploys().iter().for_each(|service| affected.failed_deploys.add(service));
+        catalog.missed_deploys().iter().for_each(|service| affected.missed_deploys.add(service));
     }
     affected
 }

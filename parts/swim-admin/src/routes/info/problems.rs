@@ -184,10 +184,18 @@ fn add_warnings(info: &InfoBody, affected: &Affected, problems: &mut Vec<Problem
         let text = format!("{} without a healthy instance", count(unavailable.count, "service"));
         problems.push(warning(text, "").of_services(unavailable));
     }
-    let deploys = &affected.failed_deploys;
-    if deploys.count > 0 {
-        let text = format!("{} with a failed deploy", count(deploys.count, "service"));
-        problems.push(warning(text, "").of_services(deploys));
+    // Scripts get these too, because only an operator ends them.
+    let Affected { failed_deploys: failed, missed_deploys: missed, .. } = &info.affected;
+    if failed.count > 0 {
+        let text = format!("{} with a failed deploy", count(failed.count, "service"));
+        problems.push(warning(text, "").of_services(failed));
+    }
+    if missed.count > 0 {
+        let text =
+            format!("{} with a host that has missed a deploy", count(missed.count, "service"));
+        let command = format!("swim deploys {}", plain_name(missed).unwrap_or_default());
+        let command = command.trim_end().to_owned();
+        problems.push(Problem { command, ..warning(text, "").of_services(missed) });
     }
     let warned = &affected.warning_services;
     if warned.count > 0 {

@@ -26,7 +26,7 @@ use crate::routes::health;
 use crate::{Admin, ApiError, Shared};
 
 /// Time for which an unknown name waits for the first fetch, which ends a moment after the join.
-const FETCH_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const FETCH_WAIT: Duration = Duration::from_secs(1);
 /// Maximum number of tags in a selection.
 const MAX_TAGS: usize = 64;
 /// Maximum number of problems in a list of services.
@@ -181,6 +181,10 @@ async fn listed(admin: Arc<Admin>, grant: Grant, uri: Uri) -> Result<Response, A
         return Err(ApiError::busy(error.to_string()));
     }
     let (summary, found) = (catalog.summary(), catalog.listings(name.as_deref()));
+    let found = match &tags[..] {
+        [] => found,
+        tags => found.with_needed(|it| tags.iter().all(|tag| it.has_tag(tag))),
+    };
     let lost = catalog.lost_listings(name.as_deref());
     let dead = catalog.dead_listings(name.as_deref());
     let stale = if summary.stale { Vec::new() } else { catalog.stale_members(name.as_deref()) };

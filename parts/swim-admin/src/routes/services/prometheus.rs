@@ -73,7 +73,9 @@ pub(crate) async fn targets(
         }
         return large_json(move || Target::of_members(&members, port)).await;
     }
-    let selected = catalog.listings(service.as_deref()).filter(move |it| all || it.is_healthy());
+    // A host that has missed a deploy still runs, and may get clients at any time.
+    let published = catalog.listings(service.as_deref()).map(|it| it.as_published());
+    let selected = published.filter(move |it| all || it.is_healthy());
     let targets = selected.filter_map(|it| Target::of_info(&it.info()));
     chunked_json(json_list(targets.map(move |it| it.with_member_metadata(&members)))).await
 }

@@ -1,23 +1,20 @@
 //! `swim query --batch`: queries the members in turn, and stops after the first batch that fails.
-//!
-//! A thread sends the queries, so that a signal ends the command at once and with its summary.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread;
+use std::sync::{Arc, Mutex};
 
 use serde_json::json;
 use swim_admin::routes::query::QueryRequest;
-use tokio::sync::oneshot;
+use swim_cluster::internal::lock;
 
-use super::order::{Size, next_batch};
-use super::outcome::Outcome;
+use super::outcome::{Outcome, Why};
 use super::targets::{self, Targets};
-use super::{Filters, print_line, send, service};
+use super::{Filters, Look, extend_for_steps, print_line, send, service};
 use crate::client::{Client, Format};
+use crate::commands::rollout::order::{Size, last_passing_warning, next_batch};
+use crate::commands::rollout::signal::until_signal;
 use crate::output;
-use crate::output::failure::{Failure, cannot};
-use crate::signals::Signals;
+use crate::output::failure::{Failure, print_stderr};
 
 /// The state of a run. Each member is in one of its first three fields.
 #[derive(Default)]
@@ -36,17 +33,22 @@ struct Progress {
 /// No member matches, a member has not answered, or a signal has arrived.
 pub(super) fn run(
     client: &Client,
-    request: QueryRequest,
+    mut request: QueryRequest,
     filters: &Filters,
     size: Size,
 ) -> Result<(), Failure> {
     let waiting = Targets::find(client, filters)?;
+    let drains = extend_for_steps(client, &mut request, filters.service.as_deref(), |it| {
+        waiting.live.contains(it)
+    })?;
     let size = size.of(waiting.live.len()).min(filters.max_names());
     let progress = Arc::new(Mutex::new(Progress { waiting, ..Progress::default() }));
     let (shared, own_client) = (Arc::clone(&progress), client.clone());
     let service = filters.service.clone();
+    let work =
+        move || send_batches(&own_client, request, service.as_deref(), drains, size, &shared);
     let result =
-        until_signal(move || send_batches(&own_client, request, service.as_deref(), size, &shared));
+        until_signal("the run has stopped, and the handlers of its last batch may still run", work);
     let mut progress = lock(&progress);
     progress.is_over = true;
     match result.and(print_summary(client.format, &progress)) {
@@ -56,29 +58,12 @@ pub(super) fn run(
     }
 }
 
-/// Runs `work` on another thread, and waits for its end or for a signal.
-fn until_signal(
-    work: impl FnOnce() -> Result<(), Failure> + Send + 'static,
-) -> Result<(), Failure> {
-    let failed = cannot("start the batches");
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(failed)?.block_on(async {
-        let mut signals = Signals::new().map_err(failed)?;
-        let (sender, result) = oneshot::channel();
-        thread::Builder::new().spawn(move || drop(sender.send(work()))).map_err(failed)?;
-        tokio::select! {
-            result = result => result.map_err(cannot("finish the batches"))?,
-            signal = signals.next() => Err(Failure::Failed(format!(
-                "{signal}: the run has stopped, and the handlers of its last batch may still run"
-            ))),
-        }
-    })
-}
-
+/// If the query `drains`, a host that becomes critical after its step stops the run too.
 fn send_batches(
     client: &Client,
     mut request: QueryRequest,
     service: Option<&str>,
+    drains: bool,
     size: usize,
     progress: &Mutex<Progress>,
 ) -> Result<(), Failure> {
@@ -86,11 +71,14 @@ fn send_batches(
         // A batch can take minutes, in which members and their health change.
         let skipped = lock(progress).waiting.skipped.clone();
         let departed = targets::departed(client, &skipped)?;
-        let healthy = service.map(|name| service::healthy_hosts(client, name)).transpose()?;
+        let look = service.map(|name| service::look(client, name)).transpose()?;
+        let Look { ranks, mut broken } = look.unwrap_or_default();
         {
             let mut progress = lock(progress);
+            broken.retain(|name, _| drains && !departed.contains_key(name));
+            progress.check_finished(broken)?;
             progress.waiting.follow(departed);
-            request.nodes = next_batch(&progress.waiting.live, &healthy.unwrap_or_default(), size);
+            request.nodes = next_batch(&progress.waiting.live, &ranks, size);
             if progress.is_over || request.nodes.is_empty() {
                 break;
             }
@@ -98,6 +86,9 @@ fn send_batches(
                 let later = progress.waiting.live.len() - request.nodes.len();
                 let (count, names) = (number + later.div_ceil(size), output::names(&request.nodes));
                 output::print(&format!("batch {number} of {count}: {names}"))?;
+            }
+            if let Some(warning) = last_passing_warning(&request.nodes, &ranks).filter(|_| drains) {
+                print_stderr(&warning);
             }
             progress.start_batch(&request.nodes);
         }
@@ -116,15 +107,23 @@ fn send_batches(
 }
 
 impl Progress {
+    /// # Errors
+    /// Some of the `broken` members have succeeded before. They count as failed from now on.
+    fn check_finished(&mut self, broken: BTreeMap<String, String>) -> Result<(), Failure> {
+        for (name, why) in broken {
+            if self.succeeded.remove(&name) || self.last_batch.answered.remove(&name) {
+                let why = Why::DeployFailed(format!("after its step, {why}"));
+                self.last_batch.unanswered.insert(name, why);
+            }
+        }
+        self.last_batch.result()
+    }
+
     fn start_batch(&mut self, names: &[String]) {
         self.succeeded.append(&mut self.last_batch.answered);
         self.last_batch = Outcome::new(names);
         self.waiting.live.retain(|name| !self.last_batch.unanswered.contains_key(name));
     }
-}
-
-fn lock(progress: &Mutex<Progress>) -> MutexGuard<'_, Progress> {
-    progress.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn print_summary(format: Format, progress: &Progress) -> Result<(), Failure> {

@@ -1,25 +1,26 @@
 //! `swim query`: sends a query and prints the answers as they arrive.
 
 mod batches;
-mod order;
 mod outcome;
 #[cfg_attr(not(feature = "catalog"), path = "no_service.rs")]
 mod service;
 mod targets;
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use swim_admin::payload::PayloadBody;
 use swim_admin::routes::query::{QueryLine, QueryRequest};
 use swim_admin::time::millis;
+use swim_cluster::Query;
 use swim_cluster::swim_core::UserQuery;
 use swim_util::duration;
 
 use self::outcome::Outcome;
 use self::targets::Targets;
 use crate::client::{Client, Format};
+use crate::commands::rollout::order::{self, Ranks};
 use crate::commands::{event, members};
 use crate::output;
 use crate::output::failure::{self, Failure};
@@ -28,7 +29,8 @@ use crate::output::failure::{self, Failure};
 const SUMMARY_TIME: Duration = Duration::from_secs(1);
 
 const AFTER_HELP: &str = "Example: swim query uptime --meta role=^db --timeout 2s
-For a rolling deploy: swim query deploy v42 --service web --batch 25% --timeout 5m";
+In batches: swim query restart --service web --batch 25% --timeout 5m
+For a new version of a service, see `swim deploy`.";
 
 /// Send a query to members, and print acknowledgements and answers as they arrive.
 #[derive(clap::Args)]
@@ -44,7 +46,7 @@ pub struct Args {
     #[arg(long, default_value = "5s", value_name = "TIME", value_parser = duration::parse_timeout)]
     timeout: Duration,
     /// Query this many members at a time, such as 2 or 25%, in the order of their names. With
-    /// --service, members without a healthy instance come first. Stops unless each member of a batch
+    /// --service, those with the fewest clients come first. Stops unless each member of a batch
     /// answers. Needs --timeout, which applies to each batch.
     #[arg(long, value_name = "N|N%", requires = "timeout", value_parser = order::Size::parse)]
     batch: Option<order::Size>,
@@ -84,6 +86,33 @@ impl Filters {
     }
 }
 
+/// The hosts of the selected service at one moment.
+#[derive(Default)]
+struct Look {
+    ranks: Ranks,
+    /// The reason of each that is critical or has a failed deploy.
+    broken: BTreeMap<String, String>,
+}
+
+/// Extends the timeout by the waits that steps add to the configured ones. Returns true if the
+/// query drains a service on one of the members.
+fn extend_for_steps(
+    client: &Client,
+    request: &mut QueryRequest,
+    service: Option<&str>,
+    is_selected: impl Fn(&String) -> bool,
+) -> Result<bool, Failure> {
+    let added = match service::added_wait(client, &request.name, service, is_selected) {
+        // An agent that has not joined, or a program that embeds a node, may offer no keys.
+        Err(Failure::Failed(_)) if service.is_none() => None,
+        added => added?,
+    };
+    let timeout = Duration::from_millis(request.timeout_ms.unwrap_or_default());
+    let extended = timeout.saturating_add(added.unwrap_or_default()).min(Query::MAX_TIMEOUT);
+    request.timeout_ms = Some(millis(extended));
+    Ok(added.is_some())
+}
+
 /// Sends the query, and prints replies until all members have answered or the time is over.
 ///
 /// # Errors
@@ -105,7 +134,14 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         return batches::run(client, request, filters, size);
     }
     if filters.service.is_none() && filters.skip.is_empty() {
-        let (outcome, queried) = query_once(client, &request, false)?;
+        let is_selected = |it: &String| filters.member.is_empty() || filters.member.contains(it);
+        extend_for_steps(
+            &client.within(args.timeout + SUMMARY_TIME),
+            &mut request,
+            None,
+            is_selected,
+        )?;
+        let (outcome, queried) = query_once(client, &request, false, false)?;
         report_not_queried(filters, &queried)?;
         return outcome.result();
     }
@@ -117,18 +153,24 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         return Err(Failure::Failed(why));
     }
     request.nodes = targets.live.iter().cloned().collect();
-    let (outcome, _) = query_once(client, &request, filters.service.is_some())?;
+    let is_for_service = filters.service.is_some();
+    let drains = extend_for_steps(client, &mut request, filters.service.as_deref(), |it| {
+        targets.live.contains(it)
+    })?;
+    let (outcome, _) = query_once(client, &request, is_for_service, is_for_service && drains)?;
     if !targets.skipped.is_empty() {
         failure::print_stderr(&format!("skipped: {}", targets.skipped_text()));
     }
     outcome.result().and(targets.result(filters))
 }
 
-/// Sends one query, and prints its replies. Also returns the members that it was for.
+/// Sends one query, and prints its replies. Also returns the members that it was for. If it
+/// `needs_handlers`, a member without one has failed.
 fn query_once(
     client: &Client,
     request: &QueryRequest,
     is_for_service: bool,
+    needs_handlers: bool,
 ) -> Result<(Outcome, BTreeSet<String>), Failure> {
     // With `--meta`, a named member need not be addressed.
     let mut outcome = Outcome::new(if request.meta.is_empty() { &request.nodes } else { &[] });
@@ -140,7 +182,8 @@ fn query_once(
         outcome.add(line);
         print_line(client.format, line, text)
     })?;
-    outcome.unanswered.retain(|_, why| !why.is_without_handler());
+    outcome.unanswered.retain(|_, why| needs_handlers || !why.is_without_handler());
+    outcome.note_joint_refusal();
     let failed = outcome.failed_handlers();
     outcome.explain(service::failures(client, &request.name, is_for_service, &failed));
     Ok((outcome, queried))
@@ -244,7 +287,7 @@ fn to_text(line: &QueryLine) -> Option<String> {
 }
 
 /// Describes the reason for which a member declined a query.
-fn reason_text(reason: &str) -> Cow<'_, str> {
+pub(super) fn reason_text(reason: &str) -> Cow<'_, str> {
     match reason {
         "none" => "no handler, or no output of the handler".into(),
         "busy" => "too many queries are waiting, or the member is leaving".into(),

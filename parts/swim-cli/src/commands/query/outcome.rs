@@ -19,6 +19,8 @@ pub(super) enum Why {
     Declined(String),
     /// Its handler failed, and the mark of its deploy has this reason.
     DeployFailed(String),
+    /// It and other hosts have refused, because they would have gone out together.
+    AllAtOnce,
     /// With the member's state.
     Gone(String),
     Timeout,
@@ -37,6 +39,7 @@ impl Why {
             Self::NotQueried => "not_queried",
             Self::Declined(word) | Self::Gone(word) => word,
             Self::DeployFailed(_) => "failed",
+            Self::AllAtOnce => "last_instance",
             Self::Timeout => "timeout",
         }
     }
@@ -55,6 +58,10 @@ impl fmt::Display for Why {
                 "{}: repair another one, or accept the outage with `swim service maintenance ID \
                  on` on that host, and `off` after the deploy",
                 reason_text(reason)
+            ),
+            Self::AllAtOnce => f.write_str(
+                "refused, because all healthy hosts would go out together: add --batch, or use \
+                 `swim deploy`",
             ),
             Self::DeployFailed(reason) => f.write_str(reason),
             Self::Declined(reason) => f.write_str(&reason_text(reason)),
@@ -103,6 +110,15 @@ impl Outcome {
     pub(super) fn failed_handlers(&self) -> BTreeSet<String> {
         let failed = self.unanswered.iter().filter(|(_, why)| why.as_str() == "failed");
         failed.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// A host that refuses beside other addressed hosts needs a smaller batch, and no outage.
+    pub(super) fn note_joint_refusal(&mut self) {
+        if self.answered.len() + self.unanswered.len() > 1 {
+            let refused =
+                self.unanswered.values_mut().filter(|why| why.as_str() == "last_instance");
+            refused.for_each(|why| *why = Why::AllAtOnce);
+        }
     }
 
     /// Takes the reasons of failed deploys, by member.

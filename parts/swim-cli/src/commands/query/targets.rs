@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swim_admin::routes::members::MembersBody;
-
 use super::{Filters, report_not_queried, service};
 use crate::client::Client;
-use crate::output;
+use crate::commands::rollout::members::{self, describe, states};
 use crate::output::failure::Failure;
 use crate::output::trouble::warn_of_awaited;
 
@@ -25,22 +23,13 @@ fn is_live(state: &str) -> bool {
     matches!(state, "alive" | "suspect")
 }
 
-/// Returns the state of each member that matches, and the awaited members.
-fn states(
-    client: &Client,
-    query: &[(&str, String)],
-) -> Result<(BTreeMap<String, String>, Vec<String>), Failure> {
-    let body: MembersBody = client.get("/v1/members", query)?.parse()?;
-    Ok((body.members.into_iter().map(|it| (it.name, it.state)).collect(), body.awaited_members))
-}
-
 /// Returns the state of each member that is dead or has left, and of each `skipped` one that is no
 /// longer listed.
 pub(super) fn departed(
     client: &Client,
     skipped: &BTreeMap<String, String>,
 ) -> Result<BTreeMap<String, String>, Failure> {
-    let mut departed = states(client, &["dead", "left"].map(|it| ("state", it.to_owned())))?.0;
+    let mut departed = members::departed(client)?;
     let mut changed = skipped.clone();
     changed.retain(|name, why| why != SKIP && !departed.contains_key(name));
     // The whole list is large, and rarely needed.
@@ -59,18 +48,13 @@ impl Targets {
         client.get("/readyz", &[])?;
         let (mut members, awaited) = states(client, &[])?;
         warn_of_awaited(&awaited);
-        let named = filters.member.iter().chain(&filters.skip);
-        let unknown = BTreeSet::from_iter(named.filter(|name| !members.contains_key(*name)));
-        if !unknown.is_empty() {
-            let names = output::names(unknown);
-            return Err(Failure::Failed(format!("nothing was sent: no member is named {names}")));
-        }
+        members::check_names(filters.member.iter().chain(&filters.skip), &members)?;
         if !filters.meta.is_empty() {
             let query = Vec::from_iter(filters.meta.iter().map(|meta| ("meta", meta.clone())));
             members = states(client, &query)?.0;
         }
-        let hosts =
-            filters.service.as_ref().map(|name| service::hosts(client, name)).transpose()?;
+        let hosts = filters.service.as_ref().map(|name| service::hosts(client, name, &members));
+        let hosts = hosts.transpose()?;
         let targets = Self::select(members, filters, hosts.as_ref());
         let matching = targets.live.iter().chain(targets.skipped.keys()).cloned().collect();
         report_not_queried(filters, &matching)?;
@@ -90,10 +74,10 @@ impl Targets {
         let mut targets = Self::default();
         for (name, state) in members {
             let is_named = filters.member.contains(&name);
-            // The services of a member that has left are not known.
+            let is_host = hosts.map(|hosts| hosts.contains(&name));
             let is_selected = match &*state {
-                "left" => is_named,
-                _ => hosts.is_none_or(|hosts| hosts.contains(&name)),
+                "left" => is_named || is_host == Some(true),
+                _ => is_host != Some(false),
             };
             if !is_selected || !is_named && !filters.member.is_empty() {
                 continue;
@@ -136,13 +120,6 @@ impl Targets {
             names => Err(Failure::Failed(format!("not queried: {names}"))),
         }
     }
-}
-
-fn describe<'a>(skipped: impl Iterator<Item = (&'a String, &'a String)>) -> String {
-    let describe = |(name, why): (&String, &String)| {
-        format!("{} ({})", output::printable(name), output::printable(why))
-    };
-    Vec::from_iter(skipped.map(describe)).join(", ")
 }
 
 #[cfg(test)]

@@ -75,6 +75,10 @@ impl<R: Run> Schedule<R> {
         self.delay.is_some()
     }
 
+    pub(super) fn repeat_soon(&mut self) {
+        self.next_start = self.next_start.min(Instant::now() + RETRY_PAUSE);
+    }
+
     /// Waits for the next result.
     pub(super) async fn next(&mut self, plan: &Plan) -> Outcome {
         let interval = plan.timing.interval();
