@@ -63,13 +63,15 @@ def sent_bytes() -> int:
 
 
 def cpu_seconds(members: list[Member]) -> float:
-    files = (it for one in members for it in Path(f"/proc/{one.process.pid}/task").glob("*/schedstat"))
+    tasks = (Path(f"/proc/{it.process.pid}/task") for it in members)
+    files = (it for folder in tasks for it in folder.glob("*/schedstat"))
     return sum(int(it.read_text("ascii").split()[0]) for it in files) / 1e9
 
 
 def counter(member: Member, name: str) -> int:
     lines = http_client.request(member.address, "/metrics").text.splitlines()
-    return sum(int(float(it.split()[1])) for it in lines if it.startswith(f"swim_events_{name}_total "))
+    start = f"swim_events_{name}_total "
+    return sum(int(float(it.removeprefix(start))) for it in lines if it.startswith(start))
 
 
 def send_events(args: argparse.Namespace, senders: list[Member], victim: Member) -> None:
@@ -107,8 +109,9 @@ def measure(lab: Lab, args: argparse.Namespace) -> None:
     if not args.serf:
         running = others if args.fault == "crash" else members
         lost = sum(args.events - counter(it, "received") - counter(it, "sent") for it in running)
-        by_tree, fallen_back = (sum(counter(it, name) for it in running) for name in ("by_tree", "fallen_back"))
-        print(f"copies lost: {lost}, along the tree: {by_tree}, of those gossiped too: {fallen_back}")
+        print(f"copies lost: {lost}")
+        for name, label in [("by_tree", "along the tree"), ("fallen_back", "gossiped too")]:
+            print(f"copies {label}: {sum(counter(it, name) for it in running)}")
 
 
 def main() -> None:

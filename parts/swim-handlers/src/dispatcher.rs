@@ -44,6 +44,9 @@ use commands::{Command, Ended};
 const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 /// Longest time after the start for which late events wait for the join and the first keys.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// A longer time between two turns shows a pause, in which the members may have given this agent
+/// up.
+const PAUSE: Duration = Duration::from_secs(5);
 
 /// A removed runner whose ordered command still runs. Any newer runner may be a changed form of it,
 /// and so waits for that command. Serf's ordered scripts wait only for other scripts for Serf.
@@ -165,7 +168,13 @@ impl Dispatcher {
         *events = node.events_from(position);
         self.replace(handlers);
         self.announce_self();
+        let (mut last_turn, mut had_runners) = (Instant::now(), false);
         loop {
+            // Without handlers, no tick causes a turn.
+            if last_turn.elapsed() > PAUSE && had_runners {
+                self.decline_waiting_queries();
+            }
+            (last_turn, had_runners) = (Instant::now(), !self.runners.is_empty());
             self.drop_refuted_events();
             self.start_commands();
             self.write_journal();

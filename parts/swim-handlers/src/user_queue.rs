@@ -3,11 +3,16 @@
 //! Several of them run side by side, but *late* events one at a time. Those were sent apart and
 //! arrive together, so a deploy could overtake its rollback. They step aside into a second queue,
 //! and so do the later events with their names. Other events and queries pass them.
+//!
+//! Events that have waited must not begin together either. So those of one name keep the distance
+//! of their arrivals, unless the earlier command has ended.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use swim_cluster::UserEvent;
+use tokio::time::Instant;
 
 use crate::trigger::Trigger;
 
@@ -17,6 +22,30 @@ const MAX_BYTES: usize = 16 << 20;
 const MIN_SIZE: usize = 512;
 /// Length of the queue from which a query is declined. It would probably expire before its turn.
 const LONG_QUEUE: usize = 256;
+/// Time by which the distance of two events may shrink, so that a steady stream catches up.
+const CATCH_UP: Duration = Duration::from_secs(1);
+
+/// A user event whose command runs.
+#[derive(Debug, Clone)]
+struct Running {
+    /// The ID of its handler, if that was replaced.
+    former_handler: Option<u64>,
+    trigger: Arc<Trigger>,
+    begun: Instant,
+}
+
+impl Running {
+    fn is_in_the_way(&self, event: &UserEvent) -> bool {
+        let Some(running) = event_of(&self.trigger) else { return false };
+        let distance = event.time.duration_since(running.time).unwrap_or_default();
+        match (running.arrival().is_late, event.arrival().is_late) {
+            (true, true) => true,
+            _ if running.name != event.name => false,
+            (false, false) => self.begun.elapsed() + CATCH_UP < distance,
+            _ => true,
+        }
+    }
+}
 
 /// The user events that may begin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,8 +64,7 @@ pub(super) struct UserQueue {
     aside: VecDeque<Arc<Trigger>>,
     /// The number of events with each name in `aside`.
     names_aside: HashMap<String, usize>,
-    /// The user events whose commands run. Those of a replaced handler have its ID.
-    running: Vec<(Option<u64>, Arc<Trigger>)>,
+    running: Vec<Running>,
     bytes: usize,
 }
 
@@ -98,7 +126,8 @@ impl UserQueue {
             }
         };
         self.bytes -= size(&next);
-        self.running.push((None, Arc::clone(&next)));
+        let (trigger, begun) = (Arc::clone(&next), Instant::now());
+        self.running.push(Running { former_handler: None, trigger, begun });
         Some(next)
     }
 
@@ -119,31 +148,27 @@ impl UserQueue {
     }
 
     fn may_begin(&self, event: &UserEvent, admitted: Admitted) -> bool {
-        let is_late = event.arrival().is_late;
-        let is_in_the_way = |running: &UserEvent| match (running.arrival().is_late, is_late) {
-            (true, true) => true,
-            (false, false) => false,
-            _ => running.name == event.name,
-        };
         admitted >= if is_delayed(event) { Admitted::All } else { Admitted::Live }
-            && !self.running.iter().filter_map(|(_, it)| event_of(it)).any(is_in_the_way)
+            && !self.running.iter().any(|it| it.is_in_the_way(event))
     }
 
     /// Notes that the command for a trigger has ended.
     pub(super) fn finish(&mut self, trigger: &Arc<Trigger>) {
-        self.running.retain(|(of, it)| of.is_some() || !Arc::ptr_eq(it, trigger));
+        self.running.retain(|it| it.former_handler.is_some() || !Arc::ptr_eq(&it.trigger, trigger));
     }
 
     /// Makes late events wait for the commands of the `former` queue too, whose handler had this
     /// ID.
     pub(super) fn inherit_running(&mut self, id: u64, former: &Self) {
-        self.running
-            .extend(former.running.iter().map(|(of, it)| (of.or(Some(id)), Arc::clone(it))));
+        let inherit =
+            |it: &Running| Running { former_handler: it.former_handler.or(Some(id)), ..it.clone() };
+        self.running.extend(former.running.iter().map(inherit));
     }
 
     /// Notes that a command of the replaced handler with this ID has ended.
     pub(super) fn finish_inherited(&mut self, id: u64, trigger: &Arc<Trigger>) {
-        self.running.retain(|(of, it)| *of != Some(id) || !Arc::ptr_eq(it, trigger));
+        self.running
+            .retain(|it| it.former_handler != Some(id) || !Arc::ptr_eq(&it.trigger, trigger));
     }
 
     /// Takes all that wait.
@@ -220,6 +245,20 @@ pub(super) mod tests {
         assert_eq!(rounds(&events, Admitted::All), [vec![1, 6], vec![2], vec![3, 4, 5]]);
         assert_eq!(rounds(&events, Admitted::Live), [[1, 6]]);
         assert!(rounds(&events, Admitted::Nothing).is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn events_that_have_waited_keep_their_distance() {
+        let mut queue = UserQueue::default();
+        for seconds in [0, 1, 10, 20] {
+            let mut event = event(b"").user_event().unwrap().clone();
+            event.time += Duration::from_secs(seconds);
+            queue.push(&Arc::new(Trigger::User(event)));
+        }
+        let mut begin_all = || std::iter::from_fn(|| queue.pop(Admitted::All)).count();
+        assert_eq!(begin_all(), 2);
+        tokio::time::advance(Duration::from_secs(9)).await;
+        assert_eq!(begin_all(), 1);
     }
 
     #[test]

@@ -60,6 +60,25 @@ fn expired_query_starts_no_command() {
 }
 
 #[test]
+fn waiting_query_ends_with_its_sender() {
+    let place = directory("handler-abandoned");
+    let command = format!("echo $SWIM_QUERY_NAME >> log; {}", shell_until("[ -e go ]"));
+    let agent = Agent::start("a", &[&handler("user,query", &place, &command)]);
+    let mut sender = Agent::start("b", &["--join", &agent.gossip.to_string()]);
+    until("it has joined", || sender.ok(&["members"]).matches("alive").count() == 2);
+    (0..8).for_each(|_| drop(agent.ok(&["event", "e"])));
+    until("eight commands run", || read(&place.join("log")).lines().count() == 8);
+    let query = crate::common::Process::start(sender.command(&["query", "gone", "--timeout=1h"]));
+    until("it has arrived", || query.stdout().contains("ack       a"));
+    sender.process.kill();
+    until("the sender is dead", || agent.ok(&["members"]).contains("dead"));
+    fs::write(place.join("go"), "").unwrap();
+    agent.ok(&["query", "later", "--timeout=1m"]);
+    let log = read(&place.join("log"));
+    assert!(log.contains("later") && !log.contains("gone"), "{log}");
+}
+
+#[test]
 fn failed_key_is_retried_and_shown_meanwhile() {
     let place = directory("handler-retry");
     let command = "test $SWIM_KV_KEY = k2 -o -e mended && cat > $SWIM_KV_KEY";

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use swim_cluster::{Decline, ReceivedQuery};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -41,6 +42,13 @@ pub(super) struct Ended {
     has_failed: bool,
 }
 
+/// Returns true if the sender has gone while the query has waited, or has lost this agent.
+fn is_abandoned(query: &ReceivedQuery, Surroundings { node, .. }: &Surroundings) -> bool {
+    let members = node.members();
+    let has_gone = members.views().get_any(query.origin()).is_some_and(|it| !it.state().is_live());
+    query.origin() != node.name() && (has_gone || members.is_isolated())
+}
+
 async fn run(
     surroundings: &Surroundings,
     handler: &Handler,
@@ -48,6 +56,10 @@ async fn run(
     signals: [watch::Receiver<bool>; 2],
     quota: Quota,
 ) -> Result<(), Failed> {
+    if trigger.query().is_some_and(|query| is_abandoned(query, surroundings)) {
+        trigger.decline(Decline::Busy);
+        return Ok(());
+    }
     #[cfg(feature = "catalog")]
     if let Some(draining) = &handler.drain {
         let step =
@@ -107,6 +119,12 @@ impl Dispatcher {
                 <= 1,
             "Serf's ordered scripts run one member event at a time, also across a reload"
         );
+    }
+
+    pub(super) fn decline_waiting_queries(&mut self) {
+        let queues = self.runners.iter_mut().map(|it| &mut it.queue.others);
+        let queries = queues.flat_map(|queue| queue.take_if(|it| it.query().is_some()));
+        queries.for_each(|query| query.decline(Decline::Busy));
     }
 
     fn spawn(&mut self, command: Command) {
