@@ -197,13 +197,9 @@ impl DeployRecord {
             && !target.skipped.contains(member)
     }
 
-    /// Replaces the last update. The same version again keeps the one before it.
+    /// Replaces the last update, and fills in the version before the new one.
     pub(crate) fn begin_update(&mut self, mut update: Update, run: Option<u64>) {
-        let is_same = update.version.is_some() && update.version.as_deref() == self.version();
-        update.before = match &self.update {
-            Some(last) if is_same => last.before.clone(),
-            _ => self.working_version().map(str::to_owned),
-        };
+        update.before = self.working_version().map(str::to_owned);
         (self.update, self.run) = (Some(update), run.unwrap_or(self.run));
     }
 }
@@ -226,7 +222,7 @@ mod tests {
             (Some("v2"), failed, Some("v1")),
             (Some("v3"), Outcome::Unfinished, Some("v1")),
             (Some("v3"), Outcome::Ok, Some("v1")),
-            (Some("v3"), Outcome::Ok, Some("v1")),
+            (Some("v3"), Outcome::Ok, Some("v3")),
             (None, Outcome::Ok, Some("v3")),
             (Some("v4"), Outcome::Ok, None),
         ] {

@@ -261,7 +261,7 @@ fn failed_run_says_how_to_resume_and_undo() {
     let site = Site::new("deploy-command");
     let [a, mut b] = site.hosts(["a", "b"], AT_ONCE);
     until_records(&a, &["//none"; 2]);
-    succeeded(&swim_deploy(&a, "echo v1", &["--record-only"]));
+    a.ok(&["deploy", "web", "echo v1", "--record-only"]);
     let version = "[ $SWIM_SELF_NAME = a -o -e go ] && echo v2";
     let failed = swim_deploy(&a, version, &["--format=json"]);
     assert_fails(&failed, 1, "b: command ended with exit status: 1: see the log of the agent b");
@@ -311,7 +311,7 @@ fn absent_host_is_named_and_gets_no_clients() {
     let site = Site::new("deploy-absent");
     let [a, _b, mut c] = site.hosts(["a", "b", "c"], AT_ONCE);
     until_records(&a, &["//none"; 3]);
-    succeeded(&swim_deploy(&a, "echo v1", &["--record-only"]));
+    a.ok(&["deploy", "web", "echo v1", "--record-only"]);
     c.process.signal(Signal::TERM);
     c.process.wait();
     until_states(&a, &["passing"; 2]);

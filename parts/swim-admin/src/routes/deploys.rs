@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::response::Response;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use swim_catalog::internal::deploy::{HostDeploy, MarkState, Outcome, StepFailure};
+use swim_catalog::internal::deploy::{HostDeploy, MarkState, Outcome, StepFailure, Update};
 use swim_util::right::Grant;
 
 use crate::body::Parameters;
@@ -121,10 +121,12 @@ fn to_body(host: HostDeploy, grant: Grant) -> DeployBody {
         Some(Outcome::Recorded) => DeployResult::Recorded,
         Some(Outcome::Unfinished | Outcome::Failed(_)) => DeployResult::Failed,
     };
-    let at =
-        record.update.as_ref().and_then(|it| UNIX_EPOCH.checked_add(Duration::from_millis(it.at)));
-    let (version, before, by) =
-        record.update.map(|it| (it.version, it.before, Some(it.by))).unwrap_or_default();
+    // A step that has failed without an update has no time and no sender.
+    let is_last = |it: &&Update| failure.is_none() || matches!(it.outcome, Outcome::Failed(_));
+    let last = record.update.as_ref().filter(is_last);
+    let by = last.map(|it| it.by.clone());
+    let at = last.and_then(|it| UNIX_EPOCH.checked_add(Duration::from_millis(it.at)));
+    let (version, before) = record.update.map(|it| (it.version, it.before)).unwrap_or_default();
     DeployBody {
         service,
         member,

@@ -90,7 +90,7 @@ fn own_instances_to_text(
     };
     let instances = lines(catalog.listings(None), admin.node.name().to_owned());
     let versions = header(versions_family()).chain(versions_lines(catalog));
-    Some(header(family()).chain(instances).chain(versions))
+    Some(versions.chain(header(family())).chain(instances))
 }
 
 /// Returns the metrics of the node and of this endpoint.

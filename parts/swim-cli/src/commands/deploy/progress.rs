@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use swim_catalog::internal::deploy::DeployRecord;
+use swim_catalog::internal::deploy::{DeployRecord, Target};
 
 /// The place of a host in the run. Texts are escaped.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -44,6 +44,8 @@ pub(super) struct Host {
 pub(super) struct Progress {
     /// The number of the run. It is 0 until all is ready for the first batch.
     pub(super) number: u64,
+    /// The last finished run of the whole service before this one.
+    pub(super) target: Option<Target>,
     pub(super) hosts: BTreeMap<String, Host>,
     /// Whether the summary is printed. Nothing starts after that.
     pub(super) is_over: bool,
@@ -53,6 +55,16 @@ impl Progress {
     pub(super) fn names(&self, is_selected: impl Fn(&State) -> bool) -> Vec<String> {
         let selected = self.hosts.iter().filter(|(_, host)| is_selected(&host.state));
         selected.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Returns the version to which an undo takes a host. One that has missed the last deploy must
+    /// not return to its old version, because it would get clients then.
+    pub(super) fn version_to_restore<'a>(&'a self, name: &str, host: &'a Host) -> Option<&'a str> {
+        let (version, own) = (host.former.working_version()?, host.former.target.as_ref());
+        let missed = self.target.as_ref().filter(|last| {
+            own.is_none_or(|own| own.run < last.run) && !last.skipped.contains(name)
+        });
+        Some(missed.map_or(version, |last| &last.version))
     }
 
     pub(super) fn set(&mut self, name: &str, state: State) {

@@ -63,6 +63,8 @@ impl Run<'_> {
         self.check_selection(&hosts)?;
         hosts = self.await_other_steps(hosts)?;
         let records = hosts.all.values().filter_map(|it| it.record.as_ref());
+        let targets = records.clone().filter_map(|it| it.target.as_ref());
+        self.progress().target = targets.max_by_key(|it| it.run).cloned();
         let highest = records.map(DeployRecord::highest_run).max().unwrap_or(0);
         let now = millis(UNIX_EPOCH.elapsed().unwrap_or_default());
         self.progress().number = now.max(highest.saturating_add(1));

@@ -62,8 +62,9 @@ impl<'a> Command<'a> {
     /// Returns the command that gives the changed hosts their former version. It names them if it
     /// would otherwise change another host.
     fn undo(&self, progress: &'a Progress) -> Result<Self, NoUndo> {
-        let changed = progress.hosts.values().filter(|it| is_changed(&it.state));
-        let formers = BTreeSet::from_iter(changed.map(|it| it.former.working_version()));
+        let changed = progress.hosts.iter().filter(|(_, it)| is_changed(&it.state));
+        let formers =
+            BTreeSet::from_iter(changed.map(|(name, it)| progress.version_to_restore(name, it)));
         let version = match Vec::from_iter(formers)[..] {
             [] => return Err(NoUndo::NothingChanged),
             [Some(version)] if version != self.version => version,
@@ -139,7 +140,9 @@ fn connection_flags() -> Vec<(&'static str, String)> {
 /// Returns a text such as `web-3, web-4 keep v41`.
 fn kept_versions(progress: &Progress) -> Option<String> {
     let names = progress.names(|it| matches!(it, State::Waiting | State::Refused(_)));
-    let versions = BTreeSet::from_iter(names.iter().map(|it| progress.hosts[it].former.version()));
+    let records = names.iter().map(|it| &progress.hosts[it].former);
+    let versions =
+        BTreeSet::from_iter(records.map(|it| it.version().filter(|own| it.has_finished(own))));
     let (last, others) = names.split_last()?;
     let (subject, unknown) = match others {
         [] => (format!("{} keeps", printable(last)), "its version"),
@@ -232,7 +235,7 @@ fn to_text(
 
 #[cfg(test)]
 mod tests {
-    use swim_catalog::internal::deploy::DeployRecord;
+    use swim_catalog::internal::deploy::{DeployRecord, Target};
 
     use super::*;
 
@@ -256,7 +259,7 @@ mod tests {
             Host { state, former: former.unwrap(), departure: None }
         };
         let hosts = ('a'..).map(String::from).zip(hosts.split(' ').map(host)).collect();
-        Progress { number: 1, hosts, is_over: true }
+        Progress { hosts, ..Progress::default() }
     }
 
     fn command(version: &str) -> Command<'_> {
@@ -295,6 +298,13 @@ mod tests {
             let text = command("v2").undo(&progress(hosts)).map(|it| it.text(&[]));
             assert_eq!(text, expected.map(|it| format!("swim deploy web {it}")), "{hosts}");
         }
+    }
+
+    #[test]
+    fn undo_gives_an_outdated_host_the_missed_version() {
+        let target = Some(Target { run: 1, version: "v2".to_owned(), skipped: [].into() });
+        let progress = Progress { target, ..progress("failed:v1 waiting:v2") };
+        assert_eq!(command("v3").undo(&progress).map(|it| it.version), Ok("v2"));
     }
 
     #[test]
