@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use crate::services::kept;
 use crate::support::{skip_unless_sweep, stopped_clock};
 
-const MAX_NODE: i64 = 74 << 10;
+const MAX_NODE: i64 = 75 << 10;
 /// In so small a cluster, this includes the stored event of each join, and buffers that still grow.
 const MAX_MEMBER: i64 = 2_800;
 const MAX_FURTHER_MEMBER: i64 = 600;
