@@ -67,7 +67,8 @@ class Services(PageTest):
         a.run("deploy", "web", "2")
         until("the failure shows", lambda: "exit status: 1" in self.text("#deploy-list"))
         self.assertIn("before: <b>v1", self.text("#deploy-list"))
-        self.until_headline("warning", "1 service with a failed deploy")
+        problems = "1 service without a healthy instance, 1 service with a failed deploy"
+        self.until_headline("warning", problems)
         self.picture("deploys")
 
     def test_service_of_a_dead_member_stays_a_problem(self) -> None:

@@ -3,9 +3,8 @@
 //! While both updates and events wait, updates fill at most three quarters of a datagram.
 //! A `Notice` is an event, and a `Stamp` is its ID.
 
-use super::Notifier;
-use super::UserEvents;
 use super::age::Aging;
+use super::{CHECKS, Notifier, UserEvents};
 use crate::engine::dissemination::broadcast_queue::{MOST_SENT, Priority, RECEIVED, Urgency};
 use crate::engine::dissemination::gossip_round::GATHER;
 use crate::engine::dissemination::piggyback::MISFITS;
@@ -26,8 +25,6 @@ const MAX_DATAGRAMS: usize = 8;
 /// About the number of events in a datagram. While more wait, the next round starts before the
 /// gossip interval ends.
 const FEW: usize = 16;
-/// Number of pings that carry a hash of recent events after the queue became empty.
-pub(super) const CHECKS: u8 = 4;
 
 /// An event that waits to be gossiped.
 #[derive(Debug, Clone, Copy)]

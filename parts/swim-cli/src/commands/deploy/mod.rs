@@ -9,7 +9,7 @@ mod run;
 mod steps;
 mod summary;
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use swim_catalog::internal::deploy::{DeployAction, DeployOrder, check_version};
@@ -69,6 +69,18 @@ struct Options {
     record_only: bool,
 }
 
+/// One run, as its thread sees it.
+struct Run<'a> {
+    args: &'a Args,
+    progress: &'a Mutex<Progress>,
+}
+
+impl Run<'_> {
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        lock(self.progress)
+    }
+}
+
 fn parse_service(text: &str) -> Result<String, String> {
     swim_catalog::Service::without_port(text).validate().map_err(|error| error.to_string())?;
     Ok(text.to_ascii_lowercase())
@@ -92,7 +104,7 @@ fn parse_watch(text: &str) -> Result<Duration, String> {
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let shared = Arc::new(Mutex::new(Progress::default()));
     let (own_args, progress) = (args.clone(), Arc::clone(&shared));
-    let work = move || run::Run { args: &own_args, progress: &progress }.deploy();
+    let work = move || Run { args: &own_args, progress: &progress }.deploy();
     let result = until_signal("the run has stopped", work);
     let progress = {
         let mut progress = lock(&shared);

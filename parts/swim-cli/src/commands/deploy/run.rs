@@ -1,17 +1,15 @@
 //! Picks the batches of a run. Before each one, and at the end, it looks at all hosts again.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard};
 use std::thread::sleep;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use swim_admin::routes::info::InfoBody;
 use swim_admin::time::millis;
 use swim_catalog::internal::deploy::{DeployAction, DeployRecord, Target, is_deploy_query};
-use swim_cluster::internal::lock;
 
-use super::progress::{Progress, State};
-use super::{Args, orders, steps};
+use super::progress::State;
+use super::{Args, Run, orders, steps};
 use crate::commands::rollout::hosts::{Host, Hosts};
 use crate::commands::rollout::members::{self, States};
 use crate::commands::rollout::order::{last_passing_warning, next_batch};
@@ -22,11 +20,6 @@ use crate::output::{self, printable};
 
 /// Pause between two looks at the steps of another run. That run begins its next step sooner.
 const OTHER_RUN_PAUSE: Duration = Duration::from_secs(1);
-
-pub(super) struct Run<'a> {
-    pub(super) args: &'a Args,
-    pub(super) progress: &'a Mutex<Progress>,
-}
 
 fn failed<T>(why: String) -> Result<T, Failure> {
     Err(Failure::Failed(why))
@@ -51,10 +44,6 @@ fn handler_problem(host: Option<&Host>) -> Option<&'static str> {
 }
 
 impl Run<'_> {
-    pub(super) fn progress(&self) -> MutexGuard<'_, Progress> {
-        lock(self.progress)
-    }
-
     pub(super) fn deploy(&self) -> Result<(), Failure> {
         let Args { client, options, .. } = self.args;
         // An agent that has not joined lists only itself.

@@ -9,8 +9,7 @@ use swim_admin::time::millis;
 use swim_catalog::internal::deploy::{DeployAction, DeployRecord, Outcome, Phase, Step};
 
 use super::progress::State;
-use super::run::Run;
-use super::{DEFAULT_WATCH, orders};
+use super::{DEFAULT_WATCH, Run, orders};
 use crate::client::Format;
 use crate::commands::rollout::members;
 use crate::commands::rollout::records::{Scope, records};

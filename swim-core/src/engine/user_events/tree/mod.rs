@@ -14,8 +14,7 @@ mod layout;
 mod link;
 mod sending;
 
-use super::Notifier;
-use super::gossip::CHECKS;
+use super::{CHECKS, Notifier};
 use crate::engine::membership::incarnation::has_restarted;
 use crate::engine::message::{Dest, MemberIdx, NoticeMessage};
 use crate::engine::output::{Output, Profile};
