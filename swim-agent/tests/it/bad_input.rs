@@ -59,7 +59,7 @@ fn agent_commands() -> Vec<Vec<String>> {
             ["meta", "set"] => &["k=v"],
             ["service", "add"] => &["x", "--port=1"],
             ["service", "maintenance"] => &["x", "on"],
-            ["kv", "set" | "get"] => &["x", "y"],
+            ["kv", "set" | "get"] | ["deploy"] => &["x", "y"],
             ["keys", "install"] => &["--key-file", key_file()],
             ["keys", "use" | "rm"] => &["1f2e3d4c"],
             _ if help.lines().any(|line| line.starts_with("Usage:") && line.contains('<')) => {
