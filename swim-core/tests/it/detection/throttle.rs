@@ -36,6 +36,19 @@ fn late_node_with_slow_acks_sends_little() {
 }
 
 #[test]
+fn late_node_keeps_its_events_off_the_tree() {
+    let by_tree = [0, 100].map(|late_ms| {
+        let mut lone = Lone::settled_by(4, Options::lan(), |it| it.unix_time(Duration::ZERO));
+        lone.late_ms = late_ms;
+        lone.answers(1..=4, 100);
+        lone.run(3.0);
+        lone.protocol.send_event("e", "").unwrap();
+        lone.protocol.stats().events_by_tree
+    });
+    assert_eq!(by_tree, [1, 0]);
+}
+
+#[test]
 fn prompt_acks_end_the_throttling() {
     let sent = messages(with_suspects(100, 1));
     assert!(sent > 100, "{sent}");

@@ -57,6 +57,12 @@ impl Throttle {
         }
     }
 
+    /// Returns true if a timer has fired late within the last probe interval, and no prompt ack has
+    /// come since.
+    pub(crate) fn has_woken_late(&self, now: Time, config: &Config) -> bool {
+        self.last_late.is_some_and(|(late, _)| now < late + config.probe_interval)
+    }
+
     /// Returns the last time at which the throttling was started or extended, and its end.
     #[inline]
     pub(crate) fn last_span(&self) -> Option<(Time, Time)> {

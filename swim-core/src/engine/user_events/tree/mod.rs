@@ -153,8 +153,10 @@ impl<P: Profile, O: Output<P>> Notifier<'_, P, O> {
                 .get(*member)
                 .is_none_or(|it| !it.is_live() || has_restarted(*incarnation, it.incarnation))
         });
-        // A driver without the schedule may fire its timers on a coarse tick.
+        // A driver without the schedule may fire its timers on a coarse tick. Where CPU time is
+        // short, confirmations are late, and the repeats would swamp the head.
         table.schedule.is_some()
+            && !self.detection.throttle.has_woken_late(now, &self.cx.config)
             && tree.outsider.is_none()
             && tree.avoided_until <= now
             && !self.detection.stream_fallback.only_streams_pass(&self.cx.config)
