@@ -73,7 +73,10 @@ def try_deploys(cluster: Cluster) -> None:
     with step("the version of a host after a rollback"):
         expect("passing")
         expect_version(None)
+        # The release has no such command.
+        host.client = cluster.today
         host.swim("deploy", "web", "v1", "--watch=0s")
+        host.client = cluster.old
         restart(is_old=False)
         expect_version("v1")
         restart(is_old=True)
