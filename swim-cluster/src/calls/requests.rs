@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use swim_core::Decline;
 use swim_node::{IncomingRequest, RequestError};
-use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinSet;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::Instrument as _;
 
@@ -104,6 +104,9 @@ impl<R: Reporter> Queue<R> {
     }
 
     async fn add(&mut self, request: Arc<IncomingRequest>) {
+        if self.waiting.len() >= MAX_CALLS {
+            self.decline_dropped().await;
+        }
         let is_surplus = self.waiting.len() >= MAX_CALLS;
         if is_surplus {
             let bytes: usize = self.surplus().chain([&*request]).map(|it| it.payload.len()).sum();
@@ -131,6 +134,14 @@ impl<R: Reporter> Queue<R> {
             {
                 self.decline(request).await;
             }
+        }
+    }
+
+    async fn decline_dropped(&mut self) {
+        while let Some(at) = self.waiting.iter().position(|(request, _)| request.is_dropped())
+            && let Some((request, _)) = self.waiting.remove(at)
+        {
+            self.decline(request).await;
         }
     }
 
@@ -163,37 +174,87 @@ impl<R: Reporter> Drop for Call<R> {
     }
 }
 
-/// Calls a handler for each request of a queue.
+/// The calls of one handler.
+#[derive(Default)]
+struct Calls {
+    /// A cancelled task keeps its place until it has ended.
+    tasks: JoinSet<Duration>,
+    /// The calls that are not cancelled, the oldest first.
+    running: VecDeque<(AbortHandle, Arc<IncomingRequest>)>,
+}
+
+impl Calls {
+    /// Waits until a call ends, and returns the time that it has taken. Cancel safe.
+    async fn next_end(&mut self) -> Option<Duration> {
+        let ended = self.tasks.join_next_with_id().await?;
+        let (id, took) = ended.unwrap_or_else(|error| (error.id(), Duration::ZERO));
+        if let Some(at) = self.running.iter().position(|(task, _)| task.id() == id) {
+            self.running.remove(at);
+        }
+        Some(took)
+    }
+
+    /// Cancels the oldest calls whose requests `is_unwanted` accepts.
+    fn cancel(&mut self, mut most: usize, is_unwanted: fn(&IncomingRequest) -> bool) {
+        self.running.retain(|(task, request)| {
+            let is_cancelled = most > 0 && is_unwanted(request);
+            if is_cancelled {
+                task.abort();
+                most -= 1;
+            }
+            !is_cancelled
+        });
+    }
+
+    /// Gives the places of dropped requests to those for which a member still waits.
+    async fn make_room(&mut self, queue: &mut Queue<impl Reporter>) {
+        let free = MAX_CALLS - self.running.len();
+        if queue.waiting.len() > free && queue.waiting.iter().any(|(it, _)| !it.is_dropped()) {
+            queue.decline_dropped().await;
+            self.cancel(queue.waiting.len().saturating_sub(free), IncomingRequest::is_dropped);
+        }
+    }
+}
+
+/// Calls a handler for each request of a queue. `drops` changes when members drop requests.
 pub(crate) fn run(
     arriving: mpsc::Receiver<Arc<IncomingRequest>>,
+    mut drops: watch::Receiver<()>,
     mut handler: Handler<Request>,
     reporter: impl Reporter,
 ) -> impl Future<Output = ()> + Send {
     let (waiting, longest_call) = Default::default();
     let mut queue = Queue { arriving, waiting, longest_call, reporter };
-    let mut calls = JoinSet::<Duration>::new();
+    let mut calls = Calls::default();
     async move {
         loop {
             let now = Instant::now();
             let time_left = queue.surplus().map(|request| queue.time_left(request, now)).min();
+            let has_calls = !calls.tasks.is_empty();
             tokio::select! {
                 biased;
-                Some(took) = calls.join_next() => {
-                    queue.longest_call = took.unwrap_or_default().max(queue.longest_call * 63 / 64);
+                Some(took) = calls.next_end() => {
+                    queue.longest_call = took.max(queue.longest_call * 63 / 64);
+                }
+                Ok(()) = drops.changed(), if has_calls => {
+                    calls.cancel(MAX_CALLS, IncomingRequest::is_displaced);
+                    queue.waiting.retain(|(request, _)| !request.is_displaced());
                 }
                 Some(request) = queue.arriving.recv() => queue.add(request).await,
                 () = sleep(time_left.unwrap_or_default()), if time_left.is_some() => {}
                 else => return,
             }
             queue.decline_late_surplus().await;
-            while calls.len() < MAX_CALLS
+            calls.make_room(&mut queue).await;
+            while calls.tasks.len() < MAX_CALLS
                 && let Some((request, _)) = queue.waiting.pop_front()
             {
                 let deadline = Instant::from_std(request.deadline);
-                if deadline > Instant::now() {
+                if deadline > Instant::now() && !request.is_displaced() {
                     let result = catch(|| handler.call(Request(Arc::clone(&request))));
-                    let call = Call(Some(request), queue.reporter.clone());
-                    calls.spawn(answer(call, result, deadline).in_current_span());
+                    let call = Call(Some(Arc::clone(&request)), queue.reporter.clone());
+                    let task = calls.tasks.spawn(answer(call, result, deadline).in_current_span());
+                    calls.running.push_back((task, request));
                 }
             }
         }

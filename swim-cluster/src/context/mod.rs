@@ -1,5 +1,6 @@
 //! Settings and resources that the handles of a node share with its task.
 
+pub(crate) mod group_calls;
 pub(crate) mod patterns;
 pub(crate) mod tasks;
 pub(crate) mod watchers;
@@ -12,6 +13,7 @@ use swim_node::stored::{Standing, Stored};
 use tokio::time::Instant;
 
 use crate::access::Subnet;
+use crate::context::group_calls::GroupCalls;
 use crate::context::patterns::Patterns;
 use crate::diagnostics::shortage::ShortageLog;
 use crate::discovery::Resolver;
@@ -43,6 +45,9 @@ pub(crate) struct NodeContext {
     pub(crate) event_record: Option<EventRecord>,
     /// The turn among the callers that wait for room for an event.
     pub(crate) event_senders: tokio::sync::Mutex<()>,
+    /// Changes when members drop requests that this node handles.
+    pub(crate) dropped_requests: tokio::sync::watch::Sender<()>,
+    pub(crate) group_calls: Mutex<GroupCalls>,
     pub(crate) allow: Vec<Subnet>,
     pub(crate) max_members: usize,
     /// Whether the settings allow watches.

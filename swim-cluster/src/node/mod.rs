@@ -11,9 +11,7 @@ mod stopping;
 
 mod metadata;
 
-pub(crate) mod filtered;
-
-pub(crate) mod leader;
+mod standby;
 
 pub(crate) mod queries;
 

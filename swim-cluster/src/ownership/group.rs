@@ -5,12 +5,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swim_node::MemberInfo;
+use swim_node::extension::hash_name;
+use tokio::sync::watch;
 
-use crate::node::filtered::Filter;
+use super::filtered::Filter;
+use crate::context::group_calls::{Call, Kind};
 use crate::util::panics::catch;
 
-/// The members that share a [job](crate::Node::lead) or [shards](crate::Node::shards). Each of them
-/// must make that call, with the same group.
+/// The members that share a [job](crate::Node::lead) or [shards](crate::Node::shards). Only
+/// members with a live call get work. Each of them must pass the same group.
+///
+/// ```
+/// # use swim_cluster::{Group, Node, Stopped};
+/// # async fn send_reports() {}
+/// # async fn example(node: Node) -> Result<(), Stopped> {
+/// let reports = Group::of(5).named("reports");
+/// let for_scaling = reports.clone(); // later, in another task: for_scaling.set_size(7)
+/// node.lead(reports, send_reports).await
+/// # }
+/// ```
+///
+/// The callers count for the quorum, also in [standby](crate::Node::set_standby). A group without a
+/// name also counts members in standby that make no call, unless they are observers or make a
+/// named call of the same kind. A member of 0.12.0 counts as a caller of each such group.
 ///
 /// **Ownership is no lock.** A job is dropped at the first doubt, but its spawned tasks and its
 /// requests go on, and so does a poll in which the process pauses. Two members can also work at
@@ -19,7 +36,9 @@ use crate::util::panics::catch;
 #[derive(Clone)]
 #[must_use]
 pub struct Group {
-    pub(super) size: usize,
+    pub(super) size: watch::Sender<usize>,
+    pub(super) name: Option<Arc<str>>,
+    pub(super) is_observer: bool,
     pub(super) filter: Option<Filter>,
     pub(super) stable_for: Duration,
 }
@@ -28,7 +47,35 @@ impl Group {
     /// Creates a group that works while more than half of `size` members are live, so only on one
     /// side of a partition. Raise `size` before you add members. With 1, each side works.
     pub fn of(size: usize) -> Self {
-        Self { size, filter: None, stable_for: Duration::from_secs(10) }
+        let (size, stable_for) = (watch::Sender::new(size), Duration::from_secs(10));
+        Self { size, name: None, is_observer: false, filter: None, stable_for }
+    }
+
+    /// Separates this group from all others. Only members that call with this name count, and a
+    /// healthy leader keeps the lead when another member joins.
+    ///
+    /// A node announces each call in its record. Eleven named sets of 1,024 shards or 16 named jobs
+    /// fit beside the default [`metadata_limit`](crate::Options::metadata_limit), whatever the
+    /// length of the names. A further call logs a warning, and gets no work until there is room.
+    ///
+    /// A new name makes a second group. `docs/tasks/leader-and-ring.md` says how to roll it out.
+    pub fn named(self, name: impl Into<Arc<str>>) -> Self {
+        Self { name: Some(name.into()), ..self }
+    }
+
+    /// Lets this node only find the owners, as a router does. It gets no work, and does not count
+    /// for the quorum. Nor does its standby count in any unnamed group for which it makes no call.
+    pub fn as_observer(self) -> Self {
+        Self { is_observer: true, ..self }
+    }
+
+    /// Changes the size of this group and of all its clones, also in running calls. Other members
+    /// do not learn of it, so call it on each of them.
+    ///
+    /// Raise the size before you add members, and lower it after you have removed them. In each
+    /// step, the smaller number must be a majority of the larger one, or the work stops meanwhile.
+    pub fn set_size(&self, size: usize) {
+        self.size.send_replace(size);
     }
 
     /// Takes only the members that `keep` accepts, for example those of one role. The others own
@@ -47,12 +94,18 @@ impl Group {
     pub fn stable_for(self, stable_for: Duration) -> Self {
         Self { stable_for, ..self }
     }
+
+    pub(super) fn call(&self, kind: Kind, count: u32) -> Call {
+        Call { kind, name: self.name.as_deref().map(hash_name), count, is_active: false }
+    }
 }
 
 impl fmt::Debug for Group {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { size, stable_for, .. } = self;
-        let mut group = f.debug_struct("Group");
-        group.field("size", size).field("stable_for", stable_for).finish_non_exhaustive()
+        f.debug_struct("Group")
+            .field("size", &*self.size.borrow())
+            .field("name", &self.name)
+            .field("stable_for", &self.stable_for)
+            .finish_non_exhaustive()
     }
 }

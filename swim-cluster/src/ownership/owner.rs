@@ -74,4 +74,7 @@ pub enum Lost {
     /// This node has stopped.
     #[error("the node has stopped")]
     Stopped,
+    /// The group works with this other count of shards, which more of its members serve.
+    #[error("the group works with {0} shards, and this node has another count")]
+    OtherCount(u32),
 }

@@ -69,6 +69,7 @@ impl Shard {
 
     /// Waits until the shard is lost. Then calls `send` with its owner, ten times a second, until
     /// that succeeds. Returns the owner of the successful call. Without a quorum, it waits.
+    /// When the owner changes again, an open call of `send` is dropped.
     ///
     /// `send` moves your data. The receiver should fail it unless it
     /// [holds](crate::Shards::holds) the shard. `examples/cache.rs` is a whole program.
@@ -84,7 +85,12 @@ impl Shard {
         loop {
             let next = self.table.wait_for(|table| table.next_handover(self.id)).await;
             let Ok(Handover::To(owner)) = next else { return None };
-            if send(owner.clone()).await.is_ok() {
+            let is_sent = tokio::select! {
+                biased;
+                result = send(owner.clone()) => result.is_ok(),
+                () = self.table.moved_from(self.id, &owner) => continue,
+            };
+            if is_sent {
                 return Some(owner);
             }
             sleep_until(&self.table.context, Instant::now() + CHECK_INTERVAL).await;
@@ -100,10 +106,12 @@ impl Drop for Shard {
             return self.table.change(|table| table.offer(id));
         }
         // Without the delay, a job that fails at once would spin.
-        let table = Arc::clone(&self.table);
+        let table = Arc::downgrade(&self.table);
         self.table.runtime.spawn(boxed(async move {
             sleep(RESTART_DELAY).await;
-            table.change(|table| table.offer(id));
+            if let Some(table) = table.upgrade() {
+                table.change(|table| table.offer(id));
+            }
         }));
     }
 }

@@ -16,32 +16,40 @@ const MAX_SHARDS: u32 = 1 << 20;
 
 /// # Divide shards
 impl Node {
-    /// Divides the shards from 0 to `count - 1` among the members of `group`.
+    /// Divides the shards from 0 to `count - 1` among the members that make this call with `group`.
     ///
     /// ```
     /// # use swim_cluster::{Group, Node};
     /// # async fn serve(_id: u32) {}
     /// # async fn example(node: Node) {
-    /// let shards = node.shards(1024, Group::of(5));
+    /// let shards = node.shards(1024, Group::of(5).named("cache"));
     /// while let Ok(shard) = shards.gained().await {
     ///     tokio::spawn(async move { shard.run(serve(shard.id())).await });
     /// }
     /// # }
     /// ```
     ///
-    /// All members must pass the same `count`. Take about 100 for each member that the group may
-    /// grow to. The owner of a shard is that of `id.to_be_bytes()` in the group's
-    /// [ring](crate::Members::ring), so weights and standby apply. A node gains its first shard
-    /// once it has joined, and a majority is out of standby.
+    /// Take about 100 shards for each member that the group may grow to. The owner of a shard is
+    /// that of `id.to_be_bytes()` in the [ring](crate::Members::ring) of the callers, so weights and
+    /// standby apply. A node gains its first shard once it has joined, and a majority is out of
+    /// standby or the shards of another member have started.
     ///
-    /// Each call is independent of the others. It starts a task, which ends with the last handle.
-    /// That task runs on the caller's runtime, unless there is none or the node has its own thread.
+    /// If members pass different counts, only the count with the most members out of standby works,
+    /// or the lower one after a tie. Give each further set of shards its own [name](Group::named).
+    ///
+    /// The call is live until you drop the last [`Shards`] and the last [`Shard`]. Without a
+    /// `Shards`, it also ends when the node gains a shard, because your program cannot take it.
+    ///
+    /// The call starts a task, which ends with the last of those handles. That task runs on the
+    /// caller's runtime, unless there is none or the node has its own thread.
     ///
     /// # Panics
     /// `count` is 0, or above 1,048,576.
     pub fn shards(&self, count: u32, group: Group) -> Shards {
         assert!((1..=MAX_SHARDS).contains(&count), "{count} shards are not 1 to {MAX_SHARDS}");
-        Shards { count, table: SharedTable::start(self, count, group), node: self.downgrade() }
+        let table = SharedTable::start(self, count, group);
+        let taker = Arc::new(Taker(Arc::clone(&table)));
+        Shards { count, table, _taker: taker, node: self.downgrade() }
     }
 }
 
@@ -51,7 +59,17 @@ impl Node {
 pub struct Shards {
     count: u32,
     table: Arc<SharedTable>,
+    _taker: Arc<Taker>,
     node: WeakNode,
+}
+
+/// Notes in the table when the program can take no further shard.
+struct Taker(Arc<SharedTable>);
+
+impl Drop for Taker {
+    fn drop(&mut self) {
+        self.0.change(Table::close);
+    }
 }
 
 impl Shards {

@@ -2,17 +2,15 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
-use swim_node::Members;
 use swim_transport::internal::boxed;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 
 use super::group::Group;
-use super::owner::Lost;
+use super::owner::{Lost, Owner};
 use super::table::Table;
-use super::view::GroupView;
+use super::view::{GroupView, Inputs};
 use crate::context::NodeContext;
-use crate::context::tasks::wait_for_change;
 use crate::error::Stopped;
 use crate::node::Node;
 use crate::util::lock;
@@ -21,6 +19,8 @@ pub(super) struct SharedTable {
     table: Mutex<Table>,
     /// Notified after each change of the table.
     progress: Notify,
+    /// Notified only when shards move, so that open handovers do not wake each other.
+    moves: Notify,
     pub(super) runtime: Handle,
     pub(super) context: Arc<NodeContext>,
 }
@@ -30,15 +30,15 @@ impl SharedTable {
     pub(super) fn start(node: &Node, count: u32, group: Group) -> Arc<Self> {
         // On the caller's runtime, the task ends the jobs even if the node's runtime is blocked.
         let callers = Handle::try_current().ok().filter(|_| !node.context.has_own_thread);
+        let inputs = Inputs::new(node, &group);
         let shared = Arc::new(Self {
-            table: Mutex::new(Table::new(GroupView::new(node, group), count)),
+            table: Mutex::new(Table::new(GroupView::new(node, group, Some(count)), count)),
             progress: Notify::new(),
+            moves: Notify::new(),
             runtime: callers.unwrap_or_else(|| node.context.runtime.clone()),
             context: Arc::clone(&node.context),
         });
-        let follower = Follower(Arc::downgrade(&shared));
-        let task = follower.run(node.outputs.members.clone(), node.outputs.ready.clone());
-        shared.runtime.spawn(boxed(task));
+        shared.runtime.spawn(boxed(Follower(Arc::downgrade(&shared)).run(inputs)));
         shared
     }
 
@@ -47,6 +47,7 @@ impl SharedTable {
         let mut table = lock(&self.table);
         if table.refresh() {
             self.progress.notify_waiters();
+            self.moves.notify_waiters();
         }
         table
     }
@@ -54,6 +55,17 @@ impl SharedTable {
     pub(super) fn change(&self, change: impl FnOnce(&mut Table)) {
         change(&mut lock(&self.table));
         self.progress.notify_waiters();
+    }
+
+    /// Waits until a shard has an owner other than this one. A stop or a doubt is no such move.
+    pub(super) async fn moved_from(&self, id: u32, owner: &Owner) {
+        loop {
+            let moves = self.moves.notified();
+            if self.current().owner(id).is_some_and(|it| it != owner) {
+                return;
+            }
+            moves.await;
+        }
     }
 
     /// Waits until `get` has a result. Cancel safe.
@@ -82,17 +94,11 @@ impl SharedTable {
 struct Follower(Weak<SharedTable>);
 
 impl Follower {
-    async fn run(self, mut members: watch::Receiver<Members>, mut ready: watch::Receiver<bool>) {
+    async fn run(self, mut inputs: Inputs) {
         while let Some(shared) = self.0.upgrade() {
             let wait = shared.current().time_to_next_refresh();
-            let context = Arc::clone(&shared.context);
             drop(shared);
-            let has_stopped = tokio::select! {
-                biased;
-                changed = ready.changed() => changed.is_err(),
-                changed = wait_for_change(&context, &mut members, wait) => changed.is_err(),
-            };
-            if has_stopped {
+            if inputs.changed(wait).await.is_err() {
                 return;
             }
         }

@@ -6,6 +6,7 @@
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use tokio::sync::SetOnce;
@@ -15,6 +16,7 @@ use super::guard::CHECK_INTERVAL;
 use super::owner::{Fate, Lost, Owner};
 use super::placement::Placement;
 use super::view::GroupView;
+use crate::diagnostics::groups::CallStatus;
 
 /// One unbroken time in which this node owns a shard.
 #[derive(Debug)]
@@ -46,7 +48,12 @@ impl Slot {
         self.latest.as_deref().is_some_and(Tenure::is_running)
     }
 
-    fn end_tenure(&self, lost: Lost) {
+    fn is_held(&self) -> bool {
+        self.taken.as_deref().is_some_and(Tenure::is_running)
+    }
+
+    fn end_tenure(&self, lost: Lost, status: &CallStatus) {
+        status.held.fetch_sub(self.is_held().into(), Relaxed);
         if let Some(tenure) = &self.latest {
             // The first cause stays.
             let _ = tenure.lost.set(lost);
@@ -62,8 +69,8 @@ pub(super) enum Handover {
 
 pub(super) struct Table {
     view: GroupView,
-    /// Whether a majority has been out of standby. Before that, the first would get all shards.
-    has_started: bool,
+    /// Whether the program has dropped its last `Shards`.
+    is_closed: bool,
     /// Why this node owns nothing. The placement is not updated meanwhile.
     doubt: Option<Lost>,
     placement: Placement,
@@ -76,7 +83,7 @@ impl Table {
     pub(super) fn new(view: GroupView, count: u32) -> Self {
         Self {
             view,
-            has_started: false,
+            is_closed: false,
             doubt: Some(Lost::NoQuorum),
             placement: Placement::new(count),
             slots: (0..count).map(|_| Slot::default()).collect(),
@@ -86,18 +93,42 @@ impl Table {
 
     /// Follows the node's latest snapshot. Returns true if any shard has another state.
     pub(super) fn refresh(&mut self) -> bool {
+        let has_changed = self.follow_view();
+        // Other members must get the shards that the program can no longer take.
+        let is_unserved = |id: &u32| {
+            let slot = &self.slots[*id as usize];
+            slot.is_owned() && !slot.is_held()
+        };
+        if self.is_closed && std::mem::take(&mut self.offers).iter().any(is_unserved) {
+            self.view.end_call();
+            // Each tenure ends, even if another call keeps this node in the ring.
+            self.follow_view();
+            self.end_tenures(|table, id| Lost::Moved(table.owner(id).cloned()));
+            return true;
+        }
+        has_changed
+    }
+
+    /// Notes that the program takes no further shard. It keeps those that it has.
+    pub(super) fn close(&mut self) {
+        self.is_closed = true;
+        self.offers.clear();
+    }
+
+    fn follow_view(&mut self) -> bool {
         if self.has_stopped() {
             return false;
         }
-        let has_changed = match self.view.check() {
-            Ok(has_changed) => has_changed,
-            Err(lost) => return self.lose_all(lost),
-        };
-        self.has_started = self.has_started || self.view.has_serving_majority();
-        if !self.has_started {
-            return self.lose_all(Lost::NoQuorum);
+        match self.view.check() {
+            Ok(has_changed) => (has_changed || self.doubt.is_some()) && self.follow_ring(),
+            Err(lost) => self.lose_all(lost),
         }
-        (has_changed || self.doubt.is_some()) && self.follow_ring()
+    }
+
+    fn end_tenures(&self, cause: impl Fn(&Self, u32) -> Lost) {
+        for (id, slot) in (0..).zip(&self.slots) {
+            slot.end_tenure(cause(self, id), &self.view.status);
+        }
     }
 
     /// Ends all tenures. Returns true if the cause is new.
@@ -106,7 +137,7 @@ impl Table {
             return false;
         }
         debug_assert!(!self.has_stopped(), "a stop is final");
-        self.slots.iter().for_each(|slot| slot.end_tenure(lost.clone()));
+        self.end_tenures(|_, _| lost.clone());
         self.doubt = Some(lost);
         true
     }
@@ -124,13 +155,10 @@ impl Table {
         let others = LazyCell::new(|| self.placement.ring_without(local));
         for (id, before) in moves {
             let (slot, owner) = (&mut self.slots[id as usize], self.placement.owner(id));
-            if owner.is_none_or(|it| it.name() != local) {
-                slot.end_tenure(Lost::Moved(owner.cloned()));
+            if !self.view.takes_work() || owner.is_none_or(|it| it.name() != local) {
+                slot.end_tenure(Lost::Moved(owner.cloned()), &self.view.status);
             } else if !slot.is_owned() {
-                debug_assert!(
-                    !slot.taken.as_deref().is_some_and(Tenure::is_running),
-                    "a shard has at most one running tenure"
-                );
+                debug_assert!(!slot.is_held(), "a shard has at most one running tenure");
                 // After a start or a doubt, this is the member that has stood in for this node.
                 let stand_in = || members.views().get(others.owner(id.to_be_bytes())?);
                 let previous = before.or_else(|| stand_in().map(Owner::of));
@@ -141,6 +169,7 @@ impl Table {
         }
         debug_assert!(
             !has_moves
+                || !self.view.takes_work()
                 || (0..).zip(&self.slots).all(|(id, slot)| {
                     slot.is_owned() == self.placement.owner(id).is_some_and(|it| it.name() == local)
                 }),
@@ -173,8 +202,7 @@ impl Table {
 
     /// Returns true if the program has a `Shard` of this ID that is not lost.
     pub(super) fn is_held(&self, id: u32) -> bool {
-        let taken = self.slots.get(id as usize).and_then(|slot| slot.taken.as_deref());
-        taken.is_some_and(Tenure::is_running)
+        self.slots.get(id as usize).is_some_and(Slot::is_held)
     }
 
     /// Returns true if the program has no `Shard`, and is owed none for a handover.
@@ -197,6 +225,7 @@ impl Table {
                 );
                 slot.has_unsent_data = false;
                 slot.taken = slot.latest.clone();
+                self.view.status.held.fetch_add(slot.is_held().into(), Relaxed);
                 return slot.taken.clone().map(|tenure| (id, tenure));
             }
         }
@@ -205,6 +234,7 @@ impl Table {
 
     pub(super) fn release(&mut self, id: u32) {
         debug_assert!(self.slots[id as usize].taken.is_some(), "only a taken shard is released");
+        self.view.status.held.fetch_sub(self.is_held(id).into(), Relaxed);
         self.slots[id as usize].taken = None;
     }
 
@@ -216,8 +246,9 @@ impl Table {
             slot.has_unsent_data = true;
             return Some(Handover::CameBack);
         }
+        let local = self.view.cluster().views().local().name();
         debug_assert!(
-            self.owner(id).is_none_or(|it| it.name() != self.view.cluster().views().local().name()),
+            !self.view.takes_work() || self.owner(id).is_none_or(|it| it.name() != local),
             "a node hands no shard over to itself"
         );
         self.owner(id).cloned().map(Handover::To)

@@ -1,88 +1,190 @@
 //! Decides whether this node may act on its view of a group.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use swim_core::MemberState;
 use swim_node::{MemberView, Members};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
+use super::announcement::Announcement;
 use super::group::Group;
 use super::guard::CHECK_INTERVAL;
+use super::log::{GroupLog, Lack};
 use super::owner::Lost;
+use super::roster::Roster;
 use crate::context::NodeContext;
+use crate::context::group_calls::{Call, Kind};
+use crate::context::tasks::wait_for_change;
+use crate::diagnostics::groups::CallStatus;
+use crate::error::Stopped;
 use crate::node::Node;
-use crate::node::filtered::FilteredMembers;
 
-/// Time for which a suspect counts for the quorum. The other side of a partition needs the
-/// tolerated pause for its verdicts, so a minority stops before its work is taken over.
-const SUSPECT_GRACE: Duration = Duration::from_secs(1);
+/// Time beyond `stable_for` after which no wait for the lead can end any more.
+const SETTLING_TIME: Duration = Duration::from_secs(1);
+/// Time between two checks that can have no other result.
+const IDLE_INTERVAL: Duration = Duration::from_secs(3_600);
 
-/// A group as this node sees it. It does not keep the node running.
+/// One call of this node, and its group. It does not keep the node running.
 pub(super) struct GroupView {
-    size: usize,
-    members: FilteredMembers,
+    roster: Roster,
+    call: Call,
+    /// `None` once the call has ended.
+    announcement: Option<Announcement>,
+    pub(super) status: Arc<CallStatus>,
+    log: GroupLog,
+    /// Whether the shards have started. Before that, the first member would get all of them.
+    has_started: bool,
     /// This node's own record at the last check.
     local: MemberView,
-    ready: watch::Receiver<bool>,
-    has_joined: bool,
-    node: Arc<NodeContext>,
+    /// When the members have last changed, or this node was absent.
+    unsettled: Instant,
 }
 
 impl GroupView {
-    pub(super) fn new(node: &Node, group: Group) -> Self {
-        let members = FilteredMembers::new(node.outputs.members.clone(), group.filter);
-        Self {
-            size: group.size,
-            local: members.all().views().local().clone(),
-            members,
-            ready: node.outputs.ready.clone(),
-            has_joined: false,
-            node: Arc::clone(&node.context),
-        }
+    pub(super) fn new(node: &Node, group: Group, shards: Option<u32>) -> Self {
+        let (call, label) = match shards {
+            Some(count) => (group.call(Kind::Shards, count), "shards"),
+            None => (group.call(Kind::Lead, 0), "lead"),
+        };
+        let status = Arc::new(CallStatus::new(group.name.clone(), shards));
+        let announced = if group.is_observer { Call::OBSERVE } else { call };
+        let announcement = Some(Announcement::new(node, announced, Some(Arc::clone(&status))));
+        let log = GroupLog::new(Arc::clone(&node.context), label, group.name.clone());
+        let roster = Roster::new(node, group, call);
+        let local = roster.cluster().views().local().clone();
+        let (has_started, unsettled) = (shards.is_none(), Instant::now());
+        Self { roster, call, announcement, status, log, has_started, local, unsettled }
     }
 
     /// Returns the members of the group at the last check.
     pub(super) fn members(&self) -> &Members {
-        self.members.kept()
+        self.roster.members()
     }
 
     /// Returns the members of the whole cluster at the last check.
     pub(super) fn cluster(&self) -> &Members {
-        self.members.all()
+        self.roster.cluster()
+    }
+
+    /// Returns false if the call must own nothing, although another one of this node may.
+    pub(super) fn takes_work(&self) -> bool {
+        self.announcement.is_some() && !self.roster.group.is_observer
+    }
+
+    /// Passes the work on. The view goes on to follow the group.
+    pub(super) fn end_call(&mut self) {
+        self.announcement = None;
+        self.roster.outdate();
     }
 
     /// Reads the latest snapshot. Returns whether it may differ from the last one, or else why this
     /// node must own nothing now. O(1) while nothing changes and most members are alive.
     pub(super) fn check(&mut self) -> Result<bool, Lost> {
-        // Read before the members, which the node publishes first.
-        self.has_joined = self.has_joined || *self.ready.borrow();
-        let has_changed = self.members.refresh();
+        let has_changed = self.roster.refresh();
         // Read before the cause of a stop, because a stop also ends the validity.
         let is_outdated = self.members().valid_for().is_none();
-        if self.node.stop_cause.get().is_some() || self.ready.has_changed().is_err() {
+        if self.roster.has_stopped() {
             return Err(Lost::Stopped);
         }
+        if has_changed || is_outdated {
+            self.unsettled = Instant::now();
+        }
         if (has_changed && self.note_step_back()) || is_outdated {
+            self.status.has_quorum.store(false, Relaxed);
             return Err(Lost::Absent);
         }
-        if !self.has_joined || !self.has_quorum() {
+        let has_quorum = self.roster.has_quorum();
+        self.status.has_quorum.store(has_quorum, Relaxed);
+        if has_quorum && self.call.kind == Kind::Shards {
+            self.start_shards();
+        }
+        // A node that has left counts neither itself nor the work that it has passed on.
+        if self.local.state().is_live() && self.announcement.is_some() {
+            self.log.note_lack(self.lack(has_quorum));
+        }
+        if !has_quorum || !self.has_started {
             return Err(Lost::NoQuorum);
         }
-        Ok(has_changed)
+        self.roster.other_count().map_or(Ok(has_changed), |count| Err(Lost::OtherCount(count)))
+    }
+
+    /// Checks the group, and returns true if this node leads it. In a named group, it then claims
+    /// the lead.
+    pub(super) fn check_lead(&mut self) -> bool {
+        let leader = self.check().ok().and_then(|_| self.roster.leader());
+        if !self.roster.has_stopped() {
+            self.log.note_leader(leader);
+        }
+        let is_leader = leader == Some(self.local.name()) && self.takes_work();
+        self.status.held.store(is_leader.into(), Relaxed);
+        self.set_active(is_leader && self.call.name.is_some());
+        is_leader
+    }
+
+    /// The members give up shards for a newcomer, so it must start if they have. They announce
+    /// that only once it cannot see a majority out of standby, which spares most groups an update.
+    fn start_shards(&mut self) {
+        let has_serving_majority = self.roster.tally.serving > self.roster.size / 2;
+        self.has_started |= has_serving_majority || self.roster.tally.has_started;
+        if self.has_started && !has_serving_majority && self.takes_work() {
+            self.set_active(true);
+        }
+    }
+
+    fn set_active(&mut self, is_active: bool) {
+        if let Some(announcement) = &mut self.announcement {
+            announcement.set_active(is_active);
+        }
+    }
+
+    fn lack(&self, has_quorum: bool) -> Option<Lack> {
+        let Roster { size, has_joined, ref tally, .. } = self.roster;
+        let live = self.members().side().live;
+        if self.takes_work() && !tally.has_own_call {
+            Some(Lack::Room)
+        } else if !has_joined {
+            Some(Lack::Join)
+        } else if !has_quorum {
+            Some(Lack::Quorum { live: self.roster.answering(), size })
+        } else if !self.has_started {
+            Some(Lack::ServingMajority { serving: tally.serving, size })
+        } else if tally.serving == 0 {
+            Some(Lack::ServingMember)
+        } else if let Some(other) = self.roster.other_count() {
+            Some(Lack::EqualCount { own: self.call.count, other })
+        } else {
+            let has_none_to_spare = size >= 3 && live - 1 <= size / 2 && self.takes_work();
+            has_none_to_spare.then_some(Lack::SpareMember { live, size })
+        }
     }
 
     /// Returns the time for which the result of a check holds, unless the members change.
     pub(super) fn time_to_next_check(&self) -> Duration {
-        if self.needs_suspects() {
+        if self.roster.needs_doubted() {
             return CHECK_INTERVAL;
         }
         self.members().valid_for().unwrap_or_default().max(CHECK_INTERVAL)
     }
 
-    /// Returns true if a majority of the group is live and out of standby.
-    pub(super) fn has_serving_majority(&self) -> bool {
-        self.members().views().live().filter(|it| !it.is_standby()).count() > self.size / 2
+    /// Like [`check_lead`](Self::check_lead), and also returns when the next check is due. The lead
+    /// changes with time alone for `stable_for` after a change, and while the node is isolated.
+    pub(super) fn check_lead_until(&mut self) -> (bool, Duration) {
+        // Read first, so that the last of the frequent checks comes after the end of each wait.
+        let (now, needed_doubted) = (Instant::now(), self.roster.needs_doubted());
+        let is_leader = self.check_lead();
+        let group = &self.roster.group;
+        let is_settled =
+            now.duration_since(self.unsettled) > group.stable_for.saturating_add(SETTLING_TIME);
+        let wait = if !is_settled || needed_doubted || self.members().is_isolated() {
+            CHECK_INTERVAL
+        } else if is_leader || group.filter.is_some() || self.log.is_pending() {
+            self.time_to_next_check()
+        } else {
+            IDLE_INTERVAL
+        };
+        (is_leader, wait)
     }
 
     /// Returns true if this node has learned since the last call that it was taken for dead. Its
@@ -92,18 +194,29 @@ impl GroupView {
         self.local = self.cluster().views().local().clone();
         self.local.state().is_live() && self.local.live_for() < without_break
     }
+}
 
-    fn has_quorum(&self) -> bool {
-        let counts =
-            |it: &&MemberView| it.state() == MemberState::Alive || it.age() < SUSPECT_GRACE;
-        let answering = || self.members().views().live().filter(counts).count();
-        self.members().has_quorum(self.size)
-            && (!self.needs_suspects() || answering() > self.size / 2)
+/// The inputs of a check, for a task that waits for their changes.
+pub(super) struct Inputs {
+    node: Arc<NodeContext>,
+    members: watch::Receiver<Members>,
+    ready: watch::Receiver<bool>,
+    size: watch::Receiver<usize>,
+}
+
+impl Inputs {
+    pub(super) fn new(node: &Node, group: &Group) -> Self {
+        let (members, ready) = (node.outputs.members.clone(), node.outputs.ready.clone());
+        Self { node: Arc::clone(&node.context), members, ready, size: group.size.subscribe() }
     }
 
-    /// Returns true if the live members are a majority only with the suspects.
-    fn needs_suspects(&self) -> bool {
-        let members = self.members();
-        members.has_quorum(self.size) && members.count(MemberState::Alive) <= self.size / 2
+    /// Waits until an input changes, at most for this time. It also fails once the group is dropped.
+    pub(super) async fn changed(&mut self, at_most: Duration) -> Result<(), Stopped> {
+        tokio::select! {
+            biased;
+            changed = self.ready.changed() => changed.map_err(|_| Stopped),
+            changed = self.size.changed() => changed.map_err(|_| Stopped),
+            changed = wait_for_change(&self.node, &mut self.members, at_most) => changed,
+        }
     }
 }

@@ -35,6 +35,7 @@ use crate::spawn::seeded_starts::Start;
 use crate::state::data_dir::DataDir;
 use crate::state::event_record::EventRecord;
 use crate::state::{Opening, Request};
+use crate::util::lock;
 use crate::util::panics::{catch, catch_future};
 
 impl<T: Transport, C: Codec> NodeBuilder<T, C> {
@@ -268,6 +269,8 @@ async fn assemble(
         data_dir,
         event_record,
         event_senders: tokio::sync::Mutex::default(),
+        dropped_requests: tokio::sync::watch::Sender::new(()),
+        group_calls: Mutex::default(),
         allow: config.allow.clone(),
         max_members: config.max_members,
         crash_evidence: config.crash_evidence,
@@ -294,6 +297,7 @@ async fn assemble(
         }
         NodeCore::new(config, driver::now()).map_err(SpawnError::from_start)
     })?;
+    lock(&context.group_calls).room = core.room_for_calls();
     #[cfg(feature = "kv")]
     let core = settings.kv.write_initial_keys(core, driver::now())?;
     let setup = Setup {

@@ -59,6 +59,9 @@ pub enum Event {
     Leaving,
     /// The leave message has spread. Drop the node.
     Stopped,
+    /// Further requests to this node are [dropped](IncomingRequest::is_dropped) or
+    /// [displaced](IncomingRequest::is_displaced).
+    RequestsDropped,
 }
 
 /// Identifies a call of [`NodeCore::join`](crate::NodeCore::join).

@@ -1,6 +1,8 @@
 //! The public types of requests.
 
 use std::fmt::Write as _;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Instant;
 
 use swim_core::{Decline, MemberId, MemberState};
@@ -27,6 +29,37 @@ pub struct IncomingRequest {
     /// Time from which on the member waits no longer.
     pub deadline: Instant,
     pub(crate) id: u64,
+    pub(crate) interest: Interest,
+}
+
+impl IncomingRequest {
+    /// Returns true if the member waits no longer. Cancel the handler when you need its place.
+    pub fn is_dropped(&self) -> bool {
+        self.interest.0.load(Ordering::Relaxed) >= DROPPED
+    }
+
+    /// Returns true if the node has given the place of this dropped request to another one. Cancel
+    /// the handler, because the request no longer counts against the node's limits.
+    pub fn is_displaced(&self) -> bool {
+        self.interest.0.load(Ordering::Relaxed) == DISPLACED
+    }
+}
+
+/// Whether the answer to a request is still wanted. The node shares it with the request's handler.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Interest(Arc<AtomicU8>);
+
+const DROPPED: u8 = 1;
+const DISPLACED: u8 = 2;
+
+impl Interest {
+    pub(crate) fn mark_dropped(&self) {
+        self.0.fetch_max(DROPPED, Ordering::Relaxed);
+    }
+
+    pub(crate) fn mark_displaced(&self) {
+        self.0.store(DISPLACED, Ordering::Relaxed);
+    }
 }
 
 /// Reason why a request got no answer. Only after [`Gone`](Self::Gone), [`Failed`](Self::Failed),

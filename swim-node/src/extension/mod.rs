@@ -21,6 +21,7 @@
 //! limits.
 
 pub(crate) mod announcement;
+pub(crate) mod calls;
 mod context;
 pub(crate) mod parcel;
 pub(crate) mod path;
@@ -111,7 +112,8 @@ pub struct ExtensionId {
 }
 
 /// FNV-1a, which is the same in every release.
-pub(crate) const fn hash_name(name: &str) -> u32 {
+#[doc(hidden)]
+pub const fn hash_name(name: &str) -> u32 {
     let (mut hash, mut index) = (0x811c_9dc5_u32, 0);
     while index < name.len() {
         hash = (hash ^ name.as_bytes()[index] as u32).wrapping_mul(0x0100_0193);

@@ -9,6 +9,7 @@ pub(crate) mod member_info;
 pub(crate) mod member_view;
 pub(crate) mod presence;
 mod records;
+pub(crate) mod selection;
 #[cfg(feature = "serde")]
 mod serialization;
 mod shared_array;
@@ -29,6 +30,7 @@ use crate::members::member_view::MemberView;
 use failed::FailedList;
 pub(super) use leader::OwnIsolation;
 use records::Records;
+use selection::Part;
 use views::MemberViews;
 
 /// The index of the local member.
@@ -155,13 +157,7 @@ impl Members {
     /// ```
     #[must_use]
     pub fn filter(&self, mut keep: impl FnMut(&MemberInfo) -> bool) -> Self {
-        let mut kept = self.clone();
-        for (at, member) in self.records.sorted().filter(|(_, it)| !keep(it.info())) {
-            kept.remove(at);
-            if member.name == self.local {
-                kept.filtered_local = Some(Arc::new(member.clone()));
-            }
-        }
+        let mut kept = self.select(|it| if keep(it.info()) { Part::Work } else { Part::None });
         for member in self.failed.iter().filter(|member| !keep(member.info())) {
             kept.failed.remove(&member.name);
         }
@@ -311,6 +307,14 @@ impl Members {
         let has_changed = impairments != self.impairments;
         self.impairments = impairments;
         has_changed
+    }
+
+    /// Notes that a member has answered a probe. Returns true if that changes the snapshot.
+    pub(super) fn record_ack(&mut self, at: MemberIdx, name: &str) -> bool {
+        let is_news =
+            |it: &MemberView| it.state == MemberState::Alive && it.unanswered_for().is_some();
+        self.at(at).is_some_and(is_news)
+            && self.change(at, name, |member| member.presence.set_unanswered(None)).is_some()
     }
 
     /// Notes that this node has stopped.

@@ -21,6 +21,7 @@ pub struct Packet {
     pub messages: ::prost::alloc::vec::Vec<Message>,
     /// Frames of extensions. They are sent only to members whose metadata key `swim.ext` lists the
     /// extension: its IDs in hexadecimal, separated by commas. Receivers skip a malformed frame.
+    /// The entry `g` may follow the IDs, and after it the member's calls of `lead` and `shards`.
     #[prost(message, repeated, tag = "5")]
     pub frames: ::prost::alloc::vec::Vec<ExtensionFrame>,
 }

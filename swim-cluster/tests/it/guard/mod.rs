@@ -1,6 +1,6 @@
 //! The checks of received packets, and the limits on peers.
 
-pub(crate) mod admission;
+mod admission;
 mod allowed_networks;
 mod amplification;
 mod forged_updates;

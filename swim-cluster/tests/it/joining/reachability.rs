@@ -13,7 +13,7 @@ use swim_transport::{Direction, Faults, Faulty, MemoryTransport, Network, Protoc
 use swim_wire::{Codec, DecodeError, Decoded, ProtobufCodec};
 use tokio::time::Instant;
 
-use crate::guard::admission::Log;
+use crate::support::log::Log;
 use crate::support::rerouted::{BALANCER, balanced};
 use crate::support::{
     Buffered, Raw, SEED, addr, alive, buffered, builder, cluster, hosts, node_builder, options,

@@ -1,16 +1,22 @@
 //! The times with two owners and with none. `--nocapture` prints those of the manual.
 
+use swim_cluster::Group;
 use tokio::time::sleep;
 
 use super::world::{SECOND, Times, World};
-use crate::support::{addr, sized};
+use crate::support::{sized, sweep};
 
 /// Causes a fault among five members, once for each seed. Returns the worst times of the leader and
 /// of any shard together, until all is repaired.
 async fn measure(name: &str, fault: impl AsyncFn(&mut World)) -> Times {
+    let unnamed = measure_in(Group::of(5), name, &fault).await;
+    unnamed.max(measure_in(Group::of(5).named("x"), &format!("{name}, named"), &fault).await)
+}
+
+async fn measure_in(group: Group, name: &str, fault: &impl AsyncFn(&mut World)) -> Times {
     let mut worst = [Times::default(); 2];
     for seed in 1..=sized(1, 20) {
-        let mut world = World::settled(5, seed).await;
+        let mut world = World::settled_as(group.clone(), 5, seed).await;
         fault(&mut world).await;
         sleep(20 * SECOND).await;
         world.faults.iter().for_each(|it| it.set_loss(0.0));
@@ -69,13 +75,50 @@ async fn minority_stops_before_the_majority_starts() {
 
 #[tokio::test(start_paused = true)]
 async fn minority_that_cannot_send_stops() {
+    let times = measure("one-way loss", async |world| world.mute(2)).await;
+    assert!(times.several < 2 * SECOND && times.none < 8 * SECOND, "{times:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_metadata_revives_no_minority() {
     let mute = async |world: &mut World| {
-        for (from, to) in [1, 2].into_iter().flat_map(|from| [3, 4, 5].map(|to| (from, to))) {
-            world.network.cut_one_way(addr(from), addr(to));
+        world.mute(2);
+        for load in 0..20 {
+            world.members[&3].0.update_metadata("load", load.to_string()).await.unwrap();
+            sleep(SECOND).await;
         }
     };
-    let times = measure("one-way loss", mute).await;
+    let times = measure("one-way loss with new metadata", mute).await;
     assert!(times.several < 2 * SECOND && times.none < 8 * SECOND, "{times:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn restart_revives_no_minority() {
+    for seed in sweep(1..=20) {
+        let mut world = World::settled(5, seed).await;
+        world.mute(2);
+        sleep(20 * SECOND).await;
+        world.take_changes();
+        world.remove(5).stop_for_restart().await.unwrap();
+        world.start(5).await;
+        sleep(20 * SECOND).await;
+        world.assert_each_job_runs_once();
+        assert!(world.take_changes().0.iter().all(|gain| gain.member > 2), "seed {seed}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_restores_the_quorum_after_new_metadata() {
+    let split = async |world: &mut World| {
+        world.split(2);
+        sleep(10 * SECOND).await;
+        for (node, _) in world.members.values() {
+            node.update_metadata("load", "1").await.unwrap();
+        }
+    };
+    let times = measure("partition with new metadata", split).await;
+    // The minority waits for an ack. Without acks, the gap would be over 14 s.
+    assert!(times.several < 2 * SECOND && times.none < 10 * SECOND, "{times:?}");
 }
 
 #[tokio::test(start_paused = true)]

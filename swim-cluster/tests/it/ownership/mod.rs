@@ -2,7 +2,10 @@
 
 mod cache;
 mod faults;
+mod groups;
 mod lead;
 mod pauses;
+mod reports;
+mod rollouts;
 mod shards;
 mod world;

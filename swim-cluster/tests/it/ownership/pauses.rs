@@ -33,7 +33,14 @@ fn pause(seed: u64, length: Duration) -> (u32, Vec<Loss>) {
     let (own, rest) = (runtime(), runtime());
     let mut world = own.block_on(async { World::empty(Group::of(3), seed) });
     own.block_on(world.start(1));
-    let _others = [2, 3].map(|number| rest.block_on(async { world.builder(number).spawn().await }));
+    // The others make their calls on a runtime that goes on.
+    for number in [2, 3] {
+        let node = rest.block_on(async { world.builder(number).spawn().await.unwrap() });
+        rest.spawn(async move {
+            let _shards = node.shards(SHARDS, Group::of(3));
+            node.lead(Group::of(3), pending).await
+        });
+    }
     run(&[&own, &rest], 12 * SECOND);
 
     let (is_due, rounds) = (Arc::new(Notify::new()), Arc::new(AtomicU32::new(0)));

@@ -1,6 +1,8 @@
 //! Gains, losses and handovers of shards.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::future::pending;
+use std::rc::Rc;
 
 use swim_cluster::{Fate, Group, Lost, Shard, Shards, Stopped};
 use swim_transport::Network;
@@ -193,7 +195,8 @@ async fn stop_during_a_check_is_no_absence() {
 async fn groups_of_one_node_are_independent() {
     let nodes = cluster(&Network::new(), 3).await;
     nodes[0].update_metadata("role", "db").await.unwrap();
-    let all = nodes[0].shards(SHARDS, Group::of(3));
+    let [all, _second, _third] = [0, 1, 2].map(|at| nodes[at].shards(SHARDS, Group::of(3)));
+    sleep(SECOND).await;
     let databases = nodes[0].shards(8, Group::of(1).among(|it| it.has_metadata("role", "db")));
     let (of_all, of_databases) = (all_gained(&all).await, all_gained(&databases).await);
     assert!((1..SHARDS as usize).contains(&of_all.len()) && of_databases.len() == 8);
@@ -206,7 +209,7 @@ async fn groups_of_one_node_are_independent() {
 async fn first_member_out_of_standby_gets_nothing() {
     let network = Network::new();
     let nodes = cluster_of(1..=3, |number| builder(&network, number).standby(true)).await;
-    let shards = nodes[0].shards(SHARDS, Group::of(3));
+    let [shards, _second] = [0, 1].map(|at| nodes[at].shards(SHARDS, Group::of(3)));
     nodes[0].set_standby(false).await.unwrap();
     assert!(timeout(60 * SECOND, shards.gained()).await.is_err());
     nodes[1].set_standby(false).await.unwrap();
@@ -218,12 +221,75 @@ async fn drain_waits_for_a_repeated_handover() {
     let nodes = cluster(&Network::new(), 2).await;
     let group = Group::of(1);
     let both = [0, 1].map(|at| nodes[at].shards(1, group.clone()));
+    sleep(SECOND).await;
     let at = usize::from(both[0].owner(0).unwrap().name() == "n2");
     let (shard, tries) = (both[at].gained().await.unwrap(), Cell::new(0));
     let send = async |_| if tries.replace(tries.get() + 1) < 3 { Err(()) } else { Ok(()) };
     let drain = async { both[at].drain().await.map(|()| tries.get()) };
     let (to, drained) = tokio::join!(shard.hand_over(send), drain);
     assert_eq!((to.unwrap().name(), drained), (nodes[1 - at].name(), Ok(4)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn stuck_handover_follows_the_next_owner() {
+    let nodes = cluster(&Network::new(), 3).await;
+    let all = [0, 1, 2].map(|at| nodes[at].shards(1, Group::of(1)));
+    sleep(SECOND).await;
+    let owner =
+        || nodes.iter().position(|it| it.name() == all[0].owner(0).unwrap().name()).unwrap();
+    let (first, sent, open) = (owner(), RefCell::new(Vec::new()), Rc::new(()));
+    let shard = all[first].gained().await.unwrap();
+    let send = |to| {
+        sent.borrow_mut().push(to);
+        let open = Rc::clone(&open);
+        async move {
+            let _open = open;
+            pending::<Result<(), ()>>().await
+        }
+    };
+    let changes = async {
+        for _ in 0..2 {
+            nodes[owner()].set_standby(true).await.unwrap();
+            sleep(SECOND).await;
+            assert_eq!(sent.borrow().last(), all[0].owner(0).as_ref());
+            assert_eq!(Rc::strong_count(&open), 2);
+        }
+        // Without any owner, the call stays open.
+        nodes[owner()].set_standby(true).await.unwrap();
+        sleep(SECOND).await;
+        assert_eq!((sent.borrow().len(), Rc::strong_count(&open)), (2, 2));
+        nodes[first].set_standby(false).await.unwrap();
+    };
+    assert_eq!(tokio::join!(shard.hand_over(send), changes).0, None);
+    assert!(timeout(SECOND, all[first].gained()).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn restarted_member_serves_while_most_are_in_standby() {
+    let mut world = World::settled(5, 1).await;
+    for number in 3..=5 {
+        world.members[&number].0.set_standby(true).await.unwrap();
+    }
+    for number in [2, 1] {
+        sleep(5 * SECOND).await;
+        world.remove(number).abort().await;
+        world.start(number).await;
+        sleep(20 * SECOND).await;
+        world.assert_settled();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn call_ends_when_nobody_can_take_a_gain() {
+    let nodes = cluster(&Network::new(), 3).await;
+    let [first, second, third] = [0, 1, 2].map(|at| nodes[at].shards(SHARDS, Group::of(1)));
+    sleep(SECOND).await;
+    let kept = all_gained(&first).await;
+    drop(first);
+    assert!(timeout(10 * SECOND, kept[0].lost()).await.is_err());
+    drop(second);
+    assert!(matches!(kept[0].lost().await, Lost::Moved(Some(to)) if to.name() == "n3"));
+    assert_eq!(all_gained(&third).await.len(), SHARDS as usize);
 }
 
 #[tokio::test(start_paused = true)]

@@ -89,7 +89,7 @@ pub(super) struct World {
     pub(super) faults: Vec<Faults>,
     /// Whether further members start in standby, and end it after their join.
     pub(super) uses_standby: bool,
-    group: Group,
+    pub(super) group: Group,
     seed: u64,
     starts: u32,
     record: Arc<Mutex<Record>>,
@@ -113,7 +113,12 @@ impl World {
 
     /// Starts a group of this size, and clears the record once each job runs.
     pub(super) async fn settled(size: u8, seed: u64) -> Self {
-        let mut world = Self::empty(Group::of(size.into()), seed);
+        Self::settled_as(Group::of(size.into()), size, seed).await
+    }
+
+    /// Like [`settled`](Self::settled), with this many members of any group.
+    pub(super) async fn settled_as(group: Group, size: u8, seed: u64) -> Self {
+        let mut world = Self::empty(group, seed);
         for number in 1..=size {
             world.start(number).await;
         }
@@ -178,6 +183,13 @@ impl World {
     pub(super) fn split(&self, last: u8) {
         for one in 1..=last {
             (last + 1..=40).for_each(|other| self.network.cut(addr(one), addr(other)));
+        }
+    }
+
+    /// Lets the members up to `last` receive from the others, but not send to them.
+    pub(super) fn mute(&self, last: u8) {
+        for one in 1..=last {
+            (last + 1..=40).for_each(|other| self.network.cut_one_way(addr(one), addr(other)));
         }
     }
 

@@ -7,6 +7,7 @@ pub(crate) mod dns;
 #[cfg(feature = "seal")]
 pub(crate) mod encryption;
 pub(crate) mod identifying;
+pub(crate) mod log;
 pub(crate) mod namespace;
 pub(crate) mod rerouted;
 pub(crate) mod skip;

@@ -7,6 +7,7 @@ mod conformance;
 #[cfg(feature = "conformance")]
 mod conformance_datagrams;
 mod connections;
+mod dropped_requests;
 mod full_queue;
 mod links;
 mod packets;

@@ -10,11 +10,11 @@ use tokio::time::Instant;
 /// Age at which the results of a filter are checked, because it may read more than the member.
 const FILTER_LIFETIME: Duration = Duration::from_millis(900);
 
-pub(crate) type Filter = Arc<dyn Fn(&MemberInfo) -> bool + Send + Sync>;
+pub(super) type Filter = Arc<dyn Fn(&MemberInfo) -> bool + Send + Sync>;
 
 /// The members of a node that a filter accepts. It does not keep the node running.
 #[derive(Clone)]
-pub(crate) struct FilteredMembers {
+pub(super) struct FilteredMembers {
     source: watch::Receiver<Members>,
     all: Members,
     filter: Option<Filter>,
@@ -24,13 +24,13 @@ pub(crate) struct FilteredMembers {
 
 impl FilteredMembers {
     /// Call [`refresh`](Self::refresh) before the first use.
-    pub(crate) fn new(mut source: watch::Receiver<Members>, filter: Option<Filter>) -> Self {
+    pub(super) fn new(mut source: watch::Receiver<Members>, filter: Option<Filter>) -> Self {
         let all = source.borrow_and_update().clone();
         Self { source, all, filter, selection: None }
     }
 
     /// Reads the latest snapshot. Returns true if the members may have changed.
-    pub(crate) fn refresh(&mut self) -> bool {
+    pub(super) fn refresh(&mut self) -> bool {
         let latest = self.source.borrow_and_update();
         let has_changed = latest.has_changed();
         if has_changed {
@@ -46,11 +46,11 @@ impl FilteredMembers {
     }
 
     /// Returns the members that the filter has accepted.
-    pub(crate) fn kept(&self) -> &Members {
+    pub(super) fn kept(&self) -> &Members {
         self.selection.as_ref().map_or(&self.all, |it| &it.kept)
     }
 
-    pub(crate) fn all(&self) -> &Members {
+    pub(super) fn all(&self) -> &Members {
         &self.all
     }
 }

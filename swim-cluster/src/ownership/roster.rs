@@ -1,0 +1,242 @@
+//! Decides from the announced calls which members work, and which count for the quorum.
+//!
+//! The result is a snapshot in which only the former are out of standby. So its ring, its leader
+//! and its quorum are those of the group.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use swim_core::MemberState;
+use swim_node::internal::Part;
+use swim_node::{MemberView, Members};
+use tokio::sync::watch;
+
+use super::filtered::FilteredMembers;
+use super::group::Group;
+use crate::context::NodeContext;
+use crate::context::group_calls::{Call, Kind};
+use crate::node::Node;
+use crate::util::lock;
+
+/// Time for which a suspect counts for the quorum. The other side of a partition needs the
+/// tolerated pause for its verdicts, so a minority stops before its work is taken over.
+const SUSPECT_GRACE: Duration = Duration::from_secs(1);
+
+/// Follows the members of a group. It does not keep the node running.
+#[derive(Clone)]
+pub(super) struct Roster {
+    pub(super) group: Group,
+    call: Call,
+    source: FilteredMembers,
+    ready: watch::Receiver<bool>,
+    node: Arc<NodeContext>,
+    /// Whether the next refresh must count, even if the members are the same.
+    is_outdated: bool,
+    members: Members,
+    pub(super) size: usize,
+    pub(super) has_joined: bool,
+    pub(super) tally: Tally,
+}
+
+/// The results of one walk over the members.
+#[derive(Clone, Default)]
+pub(super) struct Tally {
+    /// The live members that may not receive from this node.
+    doubted: Vec<MemberView>,
+    /// The serving members that claim the lead, by name.
+    claimants: Vec<MemberView>,
+    /// The number of serving members for each count of shards.
+    votes: BTreeMap<u32, usize>,
+    /// The number of callers that are live and out of standby.
+    pub(super) serving: usize,
+    /// Whether a live member lets others start their shards.
+    pub(super) has_started: bool,
+    /// Whether the other members can see that this node makes the call.
+    pub(super) has_own_call: bool,
+}
+
+impl Roster {
+    /// Call [`refresh`](Self::refresh) before the first use.
+    pub(super) fn new(node: &Node, group: Group, call: Call) -> Self {
+        let source = FilteredMembers::new(node.outputs.members.clone(), group.filter.clone());
+        Self {
+            group,
+            call,
+            members: source.all().clone(),
+            source,
+            ready: node.outputs.ready.clone(),
+            node: Arc::clone(&node.context),
+            is_outdated: true,
+            size: 0,
+            has_joined: false,
+            tally: Tally::default(),
+        }
+    }
+
+    /// Returns the members of the group at the last refresh.
+    pub(super) fn members(&self) -> &Members {
+        &self.members
+    }
+
+    /// Returns the members of the whole cluster at the last refresh.
+    pub(super) fn cluster(&self) -> &Members {
+        self.source.all()
+    }
+
+    /// Replaces the filter of the group.
+    pub(super) fn set_source(&mut self, source: FilteredMembers) {
+        self.source = source;
+        self.outdate();
+    }
+
+    pub(super) fn outdate(&mut self) {
+        self.is_outdated = true;
+    }
+
+    pub(super) fn has_stopped(&self) -> bool {
+        self.node.stop_cause.get().is_some() || self.ready.has_changed().is_err()
+    }
+
+    /// Reads the latest snapshot. Returns true if the members may have changed.
+    pub(super) fn refresh(&mut self) -> bool {
+        // Read before the members, which the node publishes first.
+        self.has_joined = self.has_joined || *self.ready.borrow();
+        self.size = *self.group.size.borrow();
+        let has_changed = self.source.refresh() | std::mem::take(&mut self.is_outdated);
+        if has_changed {
+            self.select();
+        }
+        has_changed
+    }
+
+    fn select(&mut self) {
+        // The record of this node shows its calls only a moment later.
+        let own = lock(&self.node.group_calls).announced();
+        let (all, call) = (self.source.kept(), self.call);
+        let (mut tally, mut calls) = (Tally::default(), Vec::new());
+        self.members = all.select(|member| {
+            let is_local = member.name() == self.node.name;
+            calls.clear();
+            match Call::all_of(member) {
+                Some(_) if is_local => calls.extend(&own),
+                Some(announced) => calls.extend(announced),
+                // A member that can announce nothing may make any call of 0.12.0.
+                None => calls.push(Call { name: None, ..call }),
+            }
+            let part = part_of(member, &calls, call);
+            if part != Part::None && member.state().is_live() {
+                calls.retain(|it| it.has_group_of(call));
+                // An isolated node may keep the others as suspects for good.
+                tally.add(member, &calls, call, is_local || !all.is_isolated());
+            }
+            part
+        });
+        // A node that calls with two counts has two independent sets of shards.
+        for other in own.iter().filter(|it| it.has_group_of(call) && it.count != call.count) {
+            tally.votes.remove(&other.count);
+        }
+        tally.votes.entry(call.count).or_default();
+        tally.has_own_call = match all.views().local().calls() {
+            Some(_) => own.iter().any(|it| it.has_entry_of(call)),
+            None => call.name.is_none(),
+        };
+        self.tally = tally;
+    }
+
+    /// Returns the number of members that count for the quorum now.
+    pub(super) fn answering(&self) -> usize {
+        let is_silent = |it: &&MemberView| it.unanswered_for() >= Some(SUSPECT_GRACE);
+        let silent = self.tally.doubted.iter().filter(is_silent).count();
+        self.members.side().live.min(self.members.live_count() - silent)
+    }
+
+    pub(super) fn has_quorum(&self) -> bool {
+        self.has_joined
+            && self.members.has_quorum(self.size)
+            && (!self.needs_doubted() || self.answering() > self.size / 2)
+    }
+
+    /// Returns true if the live members are a majority only with the doubted ones. The quorum can
+    /// then change with time alone.
+    pub(super) fn needs_doubted(&self) -> bool {
+        let (most, doubted) = (self.members.live_count(), &self.tally.doubted);
+        let still_doubted = || doubted.iter().filter(|it| it.unanswered_for().is_some()).count();
+        self.members.has_quorum(self.size)
+            && most - doubted.len() <= self.size / 2
+            && most - still_doubted() <= self.size / 2
+    }
+
+    /// Returns another count of shards if more members serve that one, or as many and it is lower.
+    pub(super) fn other_count(&self) -> Option<u32> {
+        let votes = self.tally.votes.iter();
+        let (&count, _) = votes.max_by_key(|&(count, votes)| (votes, Reverse(count)))?;
+        (count != self.call.count).then_some(count)
+    }
+
+    /// Returns the member that runs the job. It is this node only if that may act on it.
+    pub(super) fn leader(&self) -> Option<&str> {
+        if !self.has_quorum() {
+            return None;
+        }
+        let is_local = |it: &MemberView| it.name() == self.node.name;
+        // A member that returns from the dead may still have its claim, so a stable one comes first.
+        let is_stable = |it: &&MemberView| it.live_for() >= self.group.stable_for;
+        let claimants = || self.tally.claimants.iter();
+        match claimants().find(is_stable).or_else(|| claimants().find(|it| !is_local(it))) {
+            // A claim ends with the quorum. So it needs neither its history, nor a successor's waits.
+            Some(it) if is_local(it) => self.members.valid_for().map(|_| it.name()),
+            Some(it) => Some(it.name()),
+            None => leader_by_name(&self.members, self.group.stable_for, self.size),
+        }
+    }
+}
+
+impl Tally {
+    /// Adds a live member of the group, with its calls for that group.
+    fn add(&mut self, member: &MemberView, calls: &[Call], own: Call, is_reached: bool) {
+        if member.unanswered_for().is_some() {
+            self.doubted.push(member.clone());
+        }
+        let is_active = calls.iter().any(|it| it.is_active);
+        self.has_started |= is_active;
+        if calls.is_empty() || member.is_standby() {
+            return;
+        }
+        self.serving += 1;
+        if is_reached && is_active && own.kind == Kind::Lead {
+            self.claimants.push(member.clone());
+        }
+        let has_own_count = calls.iter().any(|it| it.count == own.count);
+        for call in
+            calls.iter().filter(|it| is_reached && (it.count == own.count || !has_own_count))
+        {
+            *self.votes.entry(call.count).or_default() += 1;
+        }
+    }
+}
+
+/// Returns what a member with these calls counts for in the group of `own`.
+fn part_of(member: &MemberView, calls: &[Call], own: Call) -> Part {
+    let mut in_group = calls.iter().filter(|it| it.has_group_of(own)).peekable();
+    if in_group.peek().is_some() {
+        return if in_group.any(|it| it.count == own.count) { Part::Work } else { Part::Quorum };
+    }
+    // While a group gets a name, its former members must not keep up the old quorum.
+    let abstains = calls.iter().any(|it| it.kind == Kind::Observe || it.kind == own.kind);
+    let is_witness = own.name.is_none() && member.is_standby() && !abstains;
+    // A member may drop its call before it leaves, and the quorum of a leader has a history.
+    if is_witness || member.state() == MemberState::Left { Part::Quorum } else { Part::None }
+}
+
+/// Returns the [leader](Members::leader), unless this node can see that it does not lead.
+pub(super) fn leader_by_name(members: &Members, stable_for: Duration, size: usize) -> Option<&str> {
+    let leader = &*members.leader(stable_for)?.name;
+    let leads = if leader == members.views().local().name() {
+        members.is_leader(stable_for, size)
+    } else {
+        members.has_quorum(size)
+    };
+    leads.then_some(leader)
+}
