@@ -34,7 +34,7 @@ impl Cache {
     pub(crate) async fn start(builder: NodeBuilder<impl Transport>, size: usize) -> Result<Self> {
         // In standby, the member gets no shards before it has its handlers.
         let node = builder.standby(true).spawn().await?;
-        let shards = node.shards(64, Group::of(size));
+        let shards = node.shards(64, Group::of(size).named("cache"));
         let cache = Self { node: node.clone(), shards, entries: Arc::default() };
         let (reader, writer) = (cache.clone(), cache.clone());
         node.handle_requests("get", async move |request| {

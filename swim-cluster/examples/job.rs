@@ -14,7 +14,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 /// Sends a report every 200 ms, whenever this node leads.
 async fn report(node: Node, reports: UnboundedSender<String>) -> Result<(), Stopped> {
     // A real service keeps the default of ten seconds.
-    let group = Group::of(3).stable_for(Duration::from_secs(1));
+    let group = Group::of(3).named("reports").stable_for(Duration::from_secs(1));
     let job = async || {
         while reports.send(node.name().to_owned()).is_ok() {
             tokio::time::sleep(Duration::from_millis(200)).await;

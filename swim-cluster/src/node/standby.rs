@@ -11,10 +11,10 @@ impl Node {
     /// drain.
     ///
     /// This node's own snapshot shows the change when the call returns, and those of the others a
-    /// moment later, in [`is_standby`](crate::MemberInfo::is_standby). Watches wake for it, but it causes no event and
-    /// is never stored. Afterwards, the node waits for `stable_for` before it takes the lead from
-    /// another member. If all others are in standby, it leads at once. A [leave](Self::leave) that
-    /// has begun keeps the standby.
+    /// moment later, in [`is_standby`](crate::MemberInfo::is_standby). Watches wake for it, but it
+    /// causes no event and is never stored. Afterwards, the node waits for `stable_for` before it
+    /// takes the lead from another member. If all others are in standby, it leads at once. A
+    /// [leave](Self::leave) that has begun keeps the standby.
     ///
     /// # Errors
     /// The node has stopped.

@@ -56,7 +56,7 @@ impl Lack {
             ),
             Self::ServingMember => "no member of the group is out of standby".to_owned(),
             Self::EqualCount { own, other } => format!(
-                "this node gets no work, because it has {own} shards and the group works with {other}"
+                "this node gets no work: it has {own} shards and the group works with {other}"
             ),
             Self::SpareMember { live, size } => format!(
                 "the group has no member to spare: {live} of {size} live, {} needed",

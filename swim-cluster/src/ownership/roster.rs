@@ -181,11 +181,13 @@ impl Roster {
             return None;
         }
         let is_local = |it: &MemberView| it.name() == self.node.name;
-        // A member that returns from the dead may still have its claim, so a stable one comes first.
+        // A member that returns from the dead may still have its claim, so a stable one comes
+        // first.
         let is_stable = |it: &&MemberView| it.live_for() >= self.group.stable_for;
         let claimants = || self.tally.claimants.iter();
         match claimants().find(is_stable).or_else(|| claimants().find(|it| !is_local(it))) {
-            // A claim ends with the quorum. So it needs neither its history, nor a successor's waits.
+            // A claim ends with the quorum. So it needs neither its history, nor a successor's
+            // waits.
             Some(it) if is_local(it) => self.members.valid_for().map(|_| it.name()),
             Some(it) => Some(it.name()),
             None => leader_by_name(&self.members, self.group.stable_for, self.size),

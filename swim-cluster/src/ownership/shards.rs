@@ -30,8 +30,8 @@ impl Node {
     /// ```
     ///
     /// Take about 100 shards for each member that the group may grow to. The owner of a shard is
-    /// that of `id.to_be_bytes()` in the [ring](crate::Members::ring) of the callers, so weights and
-    /// standby apply. A node gains its first shard once it has joined, and a majority is out of
+    /// that of `id.to_be_bytes()` in the [ring](crate::Members::ring) of the callers, so weights
+    /// and standby apply. A node gains its first shard once it has joined, and a majority is out of
     /// standby or the shards of another member have started.
     ///
     /// If members pass different counts, only the count with the most members out of standby works,

@@ -210,7 +210,8 @@ impl Inputs {
         Self { node: Arc::clone(&node.context), members, ready, size: group.size.subscribe() }
     }
 
-    /// Waits until an input changes, at most for this time. It also fails once the group is dropped.
+    /// Waits until an input changes, at most for this time. It also fails once the group is
+    /// dropped.
     pub(super) async fn changed(&mut self, at_most: Duration) -> Result<(), Stopped> {
         tokio::select! {
             biased;

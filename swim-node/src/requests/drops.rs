@@ -1,7 +1,7 @@
 //! Reports the requests that this node has dropped, so that their members can reuse the places.
 //!
-//! Nothing confirms a report. So it goes out in several rounds, in case one is lost or overtakes its
-//! request.
+//! Nothing confirms a report. So it goes out in several rounds, in case one is lost or overtakes
+//! its request.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

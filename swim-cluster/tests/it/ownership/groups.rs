@@ -179,6 +179,21 @@ async fn count_of_most_members_prevails() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn sixteen_named_jobs_fit() {
+    let node = spawn(&Network::new(), 1).await;
+    let group = |number: usize| Group::of(1).named(number.to_string());
+    for number in 0..20 {
+        let node = node.clone();
+        tokio::spawn(async move { node.lead(group(number), pending).await });
+    }
+    sleep(20 * SECOND).await;
+    assert_eq!(
+        (0..20).filter(|it| node.watch_leader_of(group(*it)).current().is_leader).count(),
+        16
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn call_without_room_waits_for_it() {
     let node = spawn(&Network::new(), 1).await;
     let call = |number: usize| node.shards(1_024, Group::of(1).named(number.to_string()));
