@@ -43,8 +43,10 @@ def shown_before(folder: Path) -> Any:
     return json.loads((folder / "shown.json").read_bytes())
 
 
-def open_sample(program: Path, version: str, folder: Path, faketime: Path | None) -> None:
-    """Starts the owner on a copy of the sample."""
+def open_sample(
+    program: Path, version: str, folder: Path, faketime: Path | None, upgrade: Path | None = None
+) -> None:
+    """Starts the owner on a copy of the sample. The program `upgrade` runs once in between."""
     before = shown_before(folder)
     with copied(program, version, folder, faketime) as (lab, peer, owner):
         owner.start()
@@ -59,6 +61,12 @@ def open_sample(program: Path, version: str, folder: Path, faketime: Path | None
             wait(f"the handler gets {words}", lambda: sample.has_handled(lab, *words))
         if sample.is_since(version, "0.12.0"):
             expect_events(lab, before["waiting_events"])
+        if upgrade:
+            # Its journal still lists the events that have just run.
+            for next_program in (upgrade, program):
+                owner.end(signal.SIGTERM)
+                owner.program = next_program
+                expect_answers(owner.start(), version, before["answers"])
 
         # No answer shows the options of a check, so the program must write them again.
         owner.swim("service", "add", "later", "--port", "1", "--check-ttl", "1h")

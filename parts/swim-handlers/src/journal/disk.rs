@@ -36,6 +36,8 @@ pub(super) struct Batch {
     pub(super) suspension: Option<u64>,
     /// Whether it is the last one of this run.
     pub(super) is_last: bool,
+    /// The waiting events of the last batch, as 0.12.0 reads them.
+    pub(super) copy: Vec<u8>,
 }
 
 pub(super) struct Disk {
@@ -71,9 +73,15 @@ impl Disk {
             Some(backlogs) if backlogs.iter().any(|it| !it.events.is_empty()) => {
                 self.migrate(&former, backlogs)
             }
-            _ => self
-                .read_file(&self.path, |file| lines::replay(file, history))
-                .unwrap_or_else(|| Replay { history, ..Replay::default() }),
+            read => {
+                if read.is_some() {
+                    // After a kill, a rollback would repeat the copy. The data directory reports
+                    // a failure.
+                    let _ = self.data_dir.remove(&former);
+                }
+                self.read_file(&self.path, |file| lines::replay(file, history))
+                    .unwrap_or_else(|| Replay { history, ..Replay::default() })
+            }
         }
     }
 
@@ -113,7 +121,7 @@ impl Disk {
     /// # Errors
     /// Returns the error of the system, and the ticket of the suspension.
     pub(super) fn write(&mut self, batch: Batch) -> Result<(), (io::Error, u64)> {
-        let Batch { start, lines, is_whole, stamps, suspension, is_last } = batch;
+        let Batch { start, lines, is_whole, stamps, suspension, is_last, copy } = batch;
         let written = self.write_lines(&Line::Start(start), &lines, is_whole, is_last);
         if written.is_ok()
             && let Some(ticket) = suspension
@@ -129,6 +137,12 @@ impl Disk {
         }
         // A record that cannot be written removes itself, and the data directory reports that.
         let _ = if is_last { self.record.close() } else { self.record.flush() };
+        if !copy.is_empty() {
+            let path = self.path.with_file_name(first_format::FILE);
+            let replace = || self.data_dir.replace(&path, Readers::Owner, |it| it.write_all(&copy));
+            // The data directory reports a failure, which only a rollback would notice.
+            let _ = self.data_dir.write(&path, replace);
+        }
         Ok(())
     }
 

@@ -1,6 +1,7 @@
-//! Reads `handlers.events.jsonl`, in which 0.12.0 has stored the waiting events at its stop.
+//! The file `handlers.events.jsonl`, in which 0.12.0 stores the waiting events at its stop.
 //!
-//! Each line has all events of one handler, so the file can have many copies of an event.
+//! Each line has all events of one handler, so the file can have many copies of an event. This
+//! release reads it after an upgrade. It also leaves a copy of its journal there, for a rollback.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -8,34 +9,59 @@ use std::io::{self, BufRead};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use super::backlog::{Backlog, obstacle_after};
-use super::lines::StoredEvent;
+use super::lines::{SharedEvent, StoredEvent};
 use crate::succession::Traits;
+use crate::user_queue::UserQueue;
 
 pub(super) const FILE: &str = "handlers.events.jsonl";
+/// Most bytes of all queues together that a stop copies. More would slow down each restart.
+const MAX_COPY: usize = 1 << 20;
 
-#[derive(Deserialize)]
-struct Line {
+#[derive(Serialize, Deserialize)]
+struct Line<E> {
     handler: Traits,
     stopped: SystemTime,
-    events: Vec<StoredEvent>,
+    events: Vec<E>,
+    /// Whether the journal has these events too. 0.12.0 ignores this field.
+    #[serde(default)]
+    is_copy: bool,
 }
 
-/// Returns the events of each handler. A damaged line costs only itself.
+/// Returns the file for a rollback. It is empty if no event waits, or too many.
+pub(super) fn copy<'a>(queues: impl Iterator<Item = (Traits, &'a UserQueue)> + Clone) -> Vec<u8> {
+    let mut file = Vec::new();
+    if (1..=MAX_COPY).contains(&queues.clone().map(|(_, queue)| queue.bytes()).sum()) {
+        for (handler, queue) in queues {
+            let events = queue.events().cloned().map(SharedEvent).collect();
+            let line = Line { handler, stopped: SystemTime::now(), events, is_copy: true };
+            file.extend(serde_json::to_vec(&line).unwrap_or_default());
+            file.push(b'\n');
+        }
+    }
+    file
+}
+
+/// Returns the events of each handler, unless they are a copy. A damaged line costs only itself.
 pub(super) fn read(mut file: impl BufRead) -> io::Result<Vec<Backlog>> {
     let (mut backlogs, mut shared, hasher) = (Vec::new(), HashMap::new(), RandomState::new());
     while !file.fill_buf()?.is_empty() {
         let mut bytes = Vec::new();
         file.read_until(b'\n', &mut bytes)?;
-        let Ok(Line { handler, stopped, events }) = serde_json::from_slice(&bytes) else {
+        let Ok(Line::<StoredEvent> { handler, stopped, events, is_copy }) =
+            serde_json::from_slice(&bytes)
+        else {
             // The error of the parser could quote a payload.
             warn!("a damaged line of {FILE} in the data directory is ignored");
             continue;
         };
         drop(bytes);
+        if is_copy {
+            continue;
+        }
         let share = |stored: StoredEvent| {
             // This format has no IDs.
             let id = hasher.hash_one((&stored.event.origin, stored.event.ltime, stored.event.time));

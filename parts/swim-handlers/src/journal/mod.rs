@@ -312,10 +312,12 @@ impl Journal {
         } else {
             lines::drop_needless_waits(&mut lines);
         }
+        let to_copy = queues.clone().map(|(_, handler, queue)| (Traits::of(handler), queue));
+        let copy = if is_last { first_format::copy(to_copy) } else { Vec::new() };
         let handlers = queues.map(|(id, handler, _)| (id, Traits::of(handler))).collect();
         let start = Start { history: self.history, time: SystemTime::now(), handlers };
         let (stamps, suspension) = (std::mem::take(&mut self.stamps), self.suspension);
-        let batch = Batch { start, lines, is_whole, stamps, suspension, is_last };
+        let batch = Batch { start, lines, is_whole, stamps, suspension, is_last, copy };
         (self.batches, self.last_batch) = (self.batches + 1, Instant::now());
         self.is_retry_due = false;
         self.start_access(if is_whole { bytes } else { 0 }, |disk| {
