@@ -34,11 +34,14 @@ impl Announcement {
         this
     }
 
-    pub(super) fn set_active(&mut self, is_active: bool) {
-        if std::mem::replace(&mut self.call.is_active, is_active) != is_active {
+    /// Returns true if this changes the call.
+    pub(super) fn set_active(&mut self, is_active: bool) -> bool {
+        let has_changed = std::mem::replace(&mut self.call.is_active, is_active) != is_active;
+        if has_changed {
             lock(&self.node.group_calls).set_active(self.id, is_active);
             self.send();
         }
+        has_changed
     }
 
     /// Lets the node's task announce the calls that are live by then. So the order does not matter.

@@ -134,7 +134,7 @@ impl LeaderWatch {
             }
             Source::Callers(roster) => {
                 roster.refresh();
-                roster.leader()
+                roster.leader(false)
             }
         };
         let is_leader = leader == Some(&*self.node.name);

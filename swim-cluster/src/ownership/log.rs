@@ -99,7 +99,7 @@ impl GroupLog {
         let is_working = !lack.is_some_and(Lack::stops_work);
         let was_working = std::mem::replace(&mut self.is_working, is_working);
         if is_working && std::mem::take(&mut self.has_warned) {
-            self.span().in_scope(|| tracing::info!("the group works now"));
+            self.span().in_scope(|| tracing::info!("the group can work now"));
         }
         self.episode.take_if(|it| lack.as_ref().map(discriminant) != Some(it.kind));
         let Some(lack) = lack else { return };
@@ -111,6 +111,14 @@ impl GroupLog {
             self.has_warned |= !is_working;
             self.span().in_scope(|| tracing::warn!("{}", lack.message()));
         }
+    }
+
+    pub(super) fn warn_of_unannounced_calls(&self) {
+        let _entered = self.span().entered();
+        tracing::warn!(
+            "this node cannot announce its calls, and a member with the same settings gets work \
+             without a call: lower `metadata_limit`"
+        );
     }
 
     pub(super) fn note_leader(&mut self, leader: Option<&str>) {

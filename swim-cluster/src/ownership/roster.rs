@@ -127,14 +127,14 @@ impl Roster {
             }
             let part = part_of(member, &calls, call);
             if part != Part::None && member.state().is_live() {
+                tally.doubted.extend(all.doubted_for(member).map(|_| member.clone()));
                 calls.retain(|it| it.has_group_of(call));
                 // An isolated node may keep the others as suspects for good.
                 tally.add(member, &calls, call, is_local || !all.is_isolated());
             }
             part
         });
-        // A node that calls with two counts has two independent sets of shards.
-        for other in own.iter().filter(|it| it.has_group_of(call) && it.count != call.count) {
+        for other in own.iter().filter(|it| are_two_sets(**it, call)) {
             tally.votes.remove(&other.count);
         }
         tally.votes.entry(call.count).or_default();
@@ -147,7 +147,7 @@ impl Roster {
 
     /// Returns the number of members that count for the quorum now.
     pub(super) fn answering(&self) -> usize {
-        let is_silent = |it: &&MemberView| it.unanswered_for() >= Some(SUSPECT_GRACE);
+        let is_silent = |it: &&MemberView| self.members.doubted_for(it) >= Some(SUSPECT_GRACE);
         let silent = self.tally.doubted.iter().filter(is_silent).count();
         self.members.side().live.min(self.members.live_count() - silent)
     }
@@ -162,7 +162,8 @@ impl Roster {
     /// then change with time alone.
     pub(super) fn needs_doubted(&self) -> bool {
         let (most, doubted) = (self.members.live_count(), &self.tally.doubted);
-        let still_doubted = || doubted.iter().filter(|it| it.unanswered_for().is_some()).count();
+        let still_doubted =
+            || doubted.iter().filter(|it| self.members.doubted_for(it).is_some()).count();
         self.members.has_quorum(self.size)
             && most - doubted.len() <= self.size / 2
             && most - still_doubted() <= self.size / 2
@@ -176,31 +177,37 @@ impl Roster {
     }
 
     /// Returns the member that runs the job. It is this node only if that may act on it.
-    pub(super) fn leader(&self) -> Option<&str> {
+    /// `has_led` says whether it has led without a break until now.
+    pub(super) fn leader(&self, has_led: bool) -> Option<&str> {
         if !self.has_quorum() {
             return None;
         }
-        let is_local = |it: &MemberView| it.name() == self.node.name;
-        // A member that returns from the dead may still have its claim, so a stable one comes
-        // first.
-        let is_stable = |it: &&MemberView| it.live_for() >= self.group.stable_for;
-        let claimants = || self.tally.claimants.iter();
-        match claimants().find(is_stable).or_else(|| claimants().find(|it| !is_local(it))) {
-            // A claim ends with the quorum. So it needs neither its history, nor a successor's
-            // waits.
-            Some(it) if is_local(it) => self.members.valid_for().map(|_| it.name()),
-            Some(it) => Some(it.name()),
-            None => leader_by_name(&self.members, self.group.stable_for, self.size),
+        let (members, stable_for) = (&self.members, self.group.stable_for);
+        let first = || members.leader(stable_for).map(|it| &*it.name);
+        match self.claimant().or_else(|| has_led.then(first).flatten()) {
+            // A lead ends with the quorum, so it needs neither a successor's waits nor the history.
+            // That lacks each member that has restarted, and has not made its call again.
+            Some(name) if name == self.node.name => members.valid_for().map(|_| name),
+            Some(name) => Some(name),
+            // Another member of a named group leads only once it claims that.
+            None => leader_by_name(members, stable_for, self.size)
+                .filter(|name| self.call.name.is_none() || *name == self.node.name),
         }
+    }
+
+    /// A member that returns from the dead may still have its claim. So a stable claimant comes
+    /// first, and this node is the last among the others.
+    fn claimant(&self) -> Option<&str> {
+        let claimants = || self.tally.claimants.iter();
+        let stable = claimants().find(|it| it.live_for() >= self.group.stable_for);
+        let other = || claimants().find(|it| it.name() != self.node.name);
+        stable.or_else(other).or_else(|| claimants().next()).map(MemberView::name)
     }
 }
 
 impl Tally {
     /// Adds a live member of the group, with its calls for that group.
     fn add(&mut self, member: &MemberView, calls: &[Call], own: Call, is_reached: bool) {
-        if member.unanswered_for().is_some() {
-            self.doubted.push(member.clone());
-        }
         let is_active = calls.iter().any(|it| it.is_active);
         self.has_started |= is_active;
         if calls.is_empty() || member.is_standby() {
@@ -211,12 +218,18 @@ impl Tally {
             self.claimants.push(member.clone());
         }
         let has_own_count = calls.iter().any(|it| it.count == own.count);
-        for call in
-            calls.iter().filter(|it| is_reached && (it.count == own.count || !has_own_count))
-        {
-            *self.votes.entry(call.count).or_default() += 1;
+        for call in calls {
+            if is_reached && !(has_own_count && are_two_sets(*call, own)) {
+                *self.votes.entry(call.count).or_default() += 1;
+            }
         }
     }
+}
+
+/// Returns true if a member with both calls has two independent sets of shards. Without names, only
+/// their counts tell them apart.
+fn are_two_sets(one: Call, other: Call) -> bool {
+    one.name.is_none() && one.has_group_of(other) && one.count != other.count
 }
 
 /// Returns what a member with these calls counts for in the group of `own`.

@@ -38,7 +38,9 @@ impl Node {
     /// or the lower one after a tie. Give each further set of shards its own [name](Group::named).
     ///
     /// The call is live until you drop the last [`Shards`] and the last [`Shard`]. Without a
-    /// `Shards`, it also ends when the node gains a shard, because your program cannot take it.
+    /// `Shards`, it also ends at the node's next gain, which your program cannot take.
+    ///
+    /// Shards that your program has not taken have no server, so call [`Shards::gained`] in a loop.
     ///
     /// The call starts a task, which ends with the last of those handles. That task runs on the
     /// caller's runtime, unless there is none or the node has its own thread.

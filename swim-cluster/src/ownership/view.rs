@@ -54,6 +54,9 @@ impl GroupView {
         let log = GroupLog::new(Arc::clone(&node.context), label, group.name.clone());
         let roster = Roster::new(node, group, call);
         let local = roster.cluster().views().local().clone();
+        if local.calls().is_none() && call.name.is_none() {
+            log.warn_of_unannounced_calls();
+        }
         let (has_started, unsettled) = (shards.is_none(), Instant::now());
         Self { roster, call, announcement, status, log, has_started, local, unsettled }
     }
@@ -91,7 +94,10 @@ impl GroupView {
         if has_changed || is_outdated {
             self.unsettled = Instant::now();
         }
-        if (has_changed && self.note_step_back()) || is_outdated {
+        // Members outside the group may have taken this node for dead. If the group has too, a
+        // claim ends with the quorum, or gives way to that of the successor.
+        let has_claims = self.call.kind == Kind::Lead && self.call.name.is_some();
+        if (has_changed && self.note_step_back() && !has_claims) || is_outdated {
             self.status.has_quorum.store(false, Relaxed);
             return Err(Lost::Absent);
         }
@@ -113,7 +119,8 @@ impl GroupView {
     /// Checks the group, and returns true if this node leads it. In a named group, it then claims
     /// the lead.
     pub(super) fn check_lead(&mut self) -> bool {
-        let leader = self.check().ok().and_then(|_| self.roster.leader());
+        let has_led = self.status.held.load(Relaxed) > 0;
+        let leader = self.check().ok().and_then(|_| self.roster.leader(has_led));
         if !self.roster.has_stopped() {
             self.log.note_leader(leader);
         }
@@ -134,8 +141,8 @@ impl GroupView {
     }
 
     fn set_active(&mut self, is_active: bool) {
-        if let Some(announcement) = &mut self.announcement {
-            announcement.set_active(is_active);
+        if self.announcement.as_mut().is_some_and(|it| it.set_active(is_active)) {
+            self.roster.outdate();
         }
     }
 
@@ -169,7 +176,7 @@ impl GroupView {
     }
 
     /// Like [`check_lead`](Self::check_lead), and also returns when the next check is due. The lead
-    /// changes with time alone for `stable_for` after a change, and while the node is isolated.
+    /// changes with time alone for `stable_for` after a change, and for a last survivor.
     pub(super) fn check_lead_until(&mut self) -> (bool, Duration) {
         // Read first, so that the last of the frequent checks comes after the end of each wait.
         let (now, needed_doubted) = (Instant::now(), self.roster.needs_doubted());
@@ -177,7 +184,8 @@ impl GroupView {
         let group = &self.roster.group;
         let is_settled =
             now.duration_since(self.unsettled) > group.stable_for.saturating_add(SETTLING_TIME);
-        let wait = if !is_settled || needed_doubted || self.members().is_isolated() {
+        let may_survive = self.members().is_isolated() && self.roster.has_quorum() && !is_leader;
+        let wait = if !is_settled || needed_doubted || may_survive {
             CHECK_INTERVAL
         } else if is_leader || group.filter.is_some() || self.log.is_pending() {
             self.time_to_next_check()

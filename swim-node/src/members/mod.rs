@@ -1,6 +1,7 @@
 //! An immutable snapshot of the members.
 
 mod coordination;
+mod doubts;
 pub(crate) mod failed;
 pub(crate) mod hosts;
 mod leader;
@@ -83,6 +84,8 @@ pub struct Members {
     /// Whether this node receives nothing from other members.
     is_isolated: bool,
     own_isolation: Option<OwnIsolation>,
+    /// When this node has last refuted a suspicion or its death.
+    refuted: Option<Instant>,
     /// Rises when a member's standby begins or ends, which causes no event.
     standby_changes: u64,
     /// `None` instead of an empty map.
@@ -115,6 +118,7 @@ impl Members {
             last_turnover: None,
             is_isolated: false,
             own_isolation: None,
+            refuted: None,
             standby_changes: 0,
             impairments: None,
             has_stopped: false,
@@ -307,14 +311,6 @@ impl Members {
         let has_changed = impairments != self.impairments;
         self.impairments = impairments;
         has_changed
-    }
-
-    /// Notes that a member has answered a probe. Returns true if that changes the snapshot.
-    pub(super) fn record_ack(&mut self, at: MemberIdx, name: &str) -> bool {
-        let is_news =
-            |it: &MemberView| it.state == MemberState::Alive && it.unanswered_for().is_some();
-        self.at(at).is_some_and(is_news)
-            && self.change(at, name, |member| member.presence.set_unanswered(None)).is_some()
     }
 
     /// Notes that this node has stopped.

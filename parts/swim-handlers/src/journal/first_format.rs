@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::backlog::{Backlog, obstacle_after};
 use super::lines::{SharedEvent, StoredEvent};
@@ -34,7 +34,10 @@ struct Line<E> {
 /// Returns the file for a rollback. It is empty if no event waits, or too many.
 pub(super) fn copy<'a>(queues: impl Iterator<Item = (Traits, &'a UserQueue)> + Clone) -> Vec<u8> {
     let mut file = Vec::new();
-    if (1..=MAX_COPY).contains(&queues.clone().map(|(_, queue)| queue.bytes()).sum()) {
+    let bytes: usize = queues.clone().map(|(_, queue)| queue.bytes()).sum();
+    if bytes > MAX_COPY {
+        info!("over 1 MiB of events wait for handlers, so a rollback to 0.12.0 would lose them");
+    } else if bytes > 0 {
         for (handler, queue) in queues {
             let events = queue.events().cloned().map(SharedEvent).collect();
             let line = Line { handler, stopped: SystemTime::now(), events, is_copy: true };

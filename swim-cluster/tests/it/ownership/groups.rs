@@ -53,6 +53,46 @@ async fn serving_bystander_gives_a_minority_no_quorum() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn restarted_member_counts_at_once_among_bystanders() {
+    let mut world = World::settled_as(named(3), 3, 1).await;
+    let mut bystanders = Vec::new();
+    for number in 10..40 {
+        bystanders.push(world.builder(number).spawn().await.unwrap());
+    }
+    sleep(5 * SECOND).await;
+    world.remove(2).abort().await;
+    sleep(2 * SECOND).await;
+    world.start(2).await;
+    sleep(SECOND).await;
+    world.remove(3).abort().await;
+    sleep(12 * SECOND).await;
+    let [lead, shard] = world.take_times();
+    assert!(lead.none.is_zero() && shard.none < 3 * SECOND, "{lead:?} {shard:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_calls_of_followers_interrupt_no_leader() {
+    let mut world = World::settled(3, 1).await;
+    for number in [2, 3] {
+        world.drain(number).await;
+        sleep(SECOND).await;
+        let node = world.builder(number).spawn().await.unwrap();
+        sleep(2 * SECOND).await;
+        tokio::spawn(async move { node.lead(Group::of(3), pending).await });
+        sleep(SECOND).await;
+    }
+    assert_eq!(world.take_times()[0], Times::default());
+}
+
+#[tokio::test(start_paused = true)]
+async fn named_group_never_works_with_two_counts() {
+    let nodes = cluster(&Network::new(), 3).await;
+    let calls = [(0, 8), (1, 8), (1, 16), (2, 16)].map(|(at, it)| nodes[at].shards(it, named(3)));
+    sleep(SECOND).await;
+    assert_eq!(calls.each_ref().map(|it| it.owner(0).is_some()), [true, true, false, false]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn witness_in_standby_allows_a_failover() {
     let observer = || Some(Group::of(3).as_observer());
     for (group, call, is_witness) in [
@@ -117,6 +157,23 @@ async fn leader_outlasts_the_loss_of_earlier_names() {
         world.split(2);
         assert!(timeout(30 * SECOND, watch.wait_for(|it| it.is_leader)).await.is_err());
         assert_eq!((world.take_times()[0], leader(&mut watch)), (Times::default(), None));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn leader_outlasts_a_partition_from_bystanders() {
+    for seed in sweep(1..=5) {
+        let mut world = World::settled_as(named(3), 3, seed).await;
+        let mut bystanders = Vec::new();
+        for number in 4..=7 {
+            bystanders.push(world.builder(number).spawn().await.unwrap());
+        }
+        sleep(10 * SECOND).await;
+        world.split(3);
+        sleep(20 * SECOND).await;
+        world.network.heal_all();
+        sleep(40 * SECOND).await;
+        assert_eq!(world.take_times()[0], Times::default(), "seed {seed}");
     }
 }
 

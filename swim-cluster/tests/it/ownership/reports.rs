@@ -31,7 +31,7 @@ async fn missing_quorum_is_logged_once() {
     assert_eq!([count_lines("no quorum"), count_lines("2 of 5 live, 3 needed")], [4, 4]);
     world.start(3).await;
     sleep(120 * SECOND).await;
-    assert_eq!([count_lines("the group works now"), count_lines("to spare")], [4, 0]);
+    assert_eq!([count_lines("the group can work now"), count_lines("to spare")], [4, 0]);
     sleep(600 * SECOND).await;
     assert_eq!(count_lines("no member to spare: 3 of 5 live, 3 needed"), 6);
 }

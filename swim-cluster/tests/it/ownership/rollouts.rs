@@ -3,7 +3,7 @@
 use swim_cluster::Group;
 use tokio::time::sleep;
 
-use super::world::{SECOND, World};
+use super::world::{SECOND, World, name};
 use crate::support::sweep;
 
 /// Restarts five members one by one with another group.
@@ -28,6 +28,16 @@ async fn name_comes_and_goes_without_two_owners() {
             assert!(times.iter().all(|it| it.several.is_zero()), "seed {seed}: {times:?}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn filter_keeps_foreign_standby_out_of_a_rollout() {
+    let group = Group::of(5).among(|member| member.name != name(0));
+    let mut world = World::settled_as(group.clone(), 5, 1).await;
+    let _foreign = world.builder(0).standby(true).spawn().await.unwrap();
+    roll_out(&mut world, group.named("x")).await;
+    world.assert_each_job_runs_once();
+    assert!(world.take_times().iter().all(|it| it.several.is_zero()));
 }
 
 #[tokio::test(start_paused = true)]
