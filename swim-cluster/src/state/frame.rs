@@ -11,7 +11,7 @@
 /// Start of each file: its type and the major version of the format.
 pub(super) const HEADER: &[u8] = b"SWIMST\x00\x01";
 /// First byte of a frame. It never occurs in UTF-8.
-const MARK: u8 = 0xf5;
+pub(super) const MARK: u8 = 0xf5;
 #[cfg(feature = "kv")]
 const ESCAPE: u8 = MARK + 1;
 /// Size of a frame without its payload, in bytes.

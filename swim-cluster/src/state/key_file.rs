@@ -8,6 +8,10 @@
 //! says where its write began, and the last write of a file counts only if all of it is intact.
 //! Earlier writes were confirmed, so damage to them costs only the damaged keys.
 //!
+//! A file that was cut ends like one with an unfinished write. So the first frame says how many
+//! bytes are confirmed, and is overwritten after each sync. It needs no sync of its own, because a
+//! former value is only too low.
+//!
 //! Unknown kinds and fields are skipped. Any other change of this format needs another file name,
 //! because another header counts as damage.
 
@@ -30,9 +34,11 @@ const HEADER: &[u8; frame::HEADER.len()] = b"SWIMKV\x00\x01";
 const PART: u8 = 1;
 /// Kind of the last frame of a write.
 const END: u8 = 2;
-/// Kind of the first frame, which has the number of keys at the last compaction. A file with fewer
-/// writes has lost its end. Release 0.11.0 stores none.
+/// Kind of the frame with the number of keys at the last compaction. A file with fewer writes has
+/// lost its end. Release 0.12.0 has only this sign of a cut, and 0.11.0 stores none.
 const COUNT: u8 = 3;
+/// Kind of the first frame, which has the confirmed length of the file. Release 0.12.0 stores none.
+const LENGTH: u8 = 4;
 /// The keys of a member take at most 8 MiB when compacted, and so does one write.
 const MAX_MEBIBYTES: u64 = 64;
 
@@ -140,11 +146,13 @@ impl KeyFile {
         {
             return Ok(file);
         }
-        let mut bytes = HEADER.to_vec();
+        let mut bytes = start_of_file(0);
         frame::append(COUNT, &frame::escape(&(self.keys.len() as u64).encode_to_vec()), &mut bytes);
         for (key, value) in &self.keys {
             append_change(END, key, Some(value), 0, &mut bytes);
         }
+        let start = start_of_file(bytes.len() as u64);
+        bytes[..start.len()].copy_from_slice(&start);
         self.directory.replace(&self.path, Readers::OwnerInPlace, |file| file.write_all(&bytes))?;
         (self.length, self.compact) = (bytes.len() as u64, bytes.len() as u64);
         File::options().write(true).open(&self.path)
@@ -157,6 +165,8 @@ impl KeyFile {
             self.directory.append(&self.path, file, bytes)?;
             file.sync_data()?;
             self.length += bytes.len() as u64;
+            // The write is on disk, whatever happens to its record.
+            let _ = self.directory.overwrite_start(&self.path, file, &start_of_file(self.length));
         }
         Ok(())
     }
@@ -171,6 +181,13 @@ impl KeyFile {
         self.file = self.file.take().filter(cut);
         self.file.is_some()
     }
+}
+
+/// Returns the header and the [`LENGTH`]. Digits need no escapes, so the size is always the same.
+fn start_of_file(length: u64) -> Vec<u8> {
+    let mut bytes = HEADER.to_vec();
+    frame::append(LENGTH, format!("{length:020}").as_bytes(), &mut bytes);
+    bytes
 }
 
 fn encode(changes: &Changes) -> Vec<u8> {
@@ -203,6 +220,8 @@ struct Replay {
     last_write: usize,
     /// Keys of the [`COUNT`] that have not followed it.
     keys_due: u64,
+    /// The value of the [`LENGTH`].
+    confirmed: usize,
     damage: Damage,
 }
 
@@ -217,6 +236,7 @@ impl Replay {
         self.last_write = 0;
         let payload = frame::unescape(escaped);
         match (kind, ChangeBody::decode(&payload[..])) {
+            (LENGTH, _) => self.confirmed = String::from_utf8_lossy(escaped).parse().unwrap_or(0),
             (COUNT, _) => self.keys_due = u64::decode(&payload[..]).unwrap_or_default(),
             (PART, Ok(change)) => self.unfinished.push(change),
             (END, Ok(last)) => {
@@ -232,6 +252,17 @@ impl Replay {
             }
             _ => {}
         }
+    }
+
+    /// Returns true if the file may lack more than an unfinished write.
+    fn is_damaged(&self, bytes: &[u8]) -> bool {
+        let (intact, torn) = bytes.split_at(bytes.len() - self.damage.torn);
+        // A file is created with its first frame.
+        let is_cut_short =
+            intact.len() <= HEADER.len() || intact.len() < self.confirmed || self.keys_due > 0;
+        // A payload has no mark. So the torn frame has a wrong length, and others follow it.
+        let has_further_frames = torn.iter().skip(frame::OVERHEAD).any(|it| *it == frame::MARK);
+        !bytes.starts_with(HEADER) || self.damage.is_loss() || is_cut_short || has_further_frames
     }
 
     /// Returns the keys without the last write, if that has a gap.
@@ -250,15 +281,13 @@ fn read_keys(path: &Path) -> io::Result<BTreeMap<String, Vec<u8>>> {
         bytes => bytes?,
     };
     let replay = Replay::of(&bytes);
-    let Replay { damage, unfinished, .. } = &replay;
-    let is_cut_short = replay.keys_due > 0;
-    if !bytes.starts_with(HEADER) || damage.is_loss() || is_cut_short {
+    if replay.is_damaged(&bytes) {
         let copy = file::keep_damaged(path)?;
         tracing::warn!(
             "{path:?} is damaged, so stored keys may be missing or outdated: check them with \
              `swim kv list`; a copy of the file is in {copy:?}"
         );
-    } else if damage.torn > 0 || !unfinished.is_empty() {
+    } else if replay.damage.torn > 0 || !replay.unfinished.is_empty() {
         tracing::warn!("{path:?}: an unfinished write of keys at its end was cut off");
     }
     Ok(replay.into_keys(&bytes))

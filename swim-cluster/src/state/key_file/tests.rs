@@ -24,13 +24,19 @@ fn torn_write_is_lost_as_a_whole() {
     let forged = [encode(&changes(&[("forged", b"3")])), (0..=255).collect()].concat();
     file.write(changes(&[("new", b"4"), ("removed", b""), ("value", &forged)])).unwrap();
     assert_eq!(open(place.path()).keys, file.keys);
-    let whole = fs::read(&file.path).unwrap();
+    let mut whole = fs::read(&file.path).unwrap();
+    // A write is recorded only after its sync.
+    let start = start_of_file(confirmed as u64);
+    whole[..start.len()].copy_from_slice(&start);
     for end in confirmed..whole.len() {
         fs::write(&file.path, &whole[..end]).unwrap();
         assert_eq!(open(place.path()).keys, before, "cut at {end}");
     }
-    assert!(!place.path().join("kv.damaged").exists());
+    fs::write(&file.path, &whole).unwrap();
+    assert_eq!(open(place.path()).keys, file.keys, "only the record of the write is lost");
+    fs::write(&file.path, &whole[..whole.len() - 1]).unwrap();
     open(place.path()).write(changes(&[("later", b"5")])).unwrap();
+    assert!(!place.path().join("kv.damaged").exists());
     assert_eq!(Vec::from_iter(open(place.path()).keys.into_keys()), ["kept", "later", "removed"]);
 }
 
@@ -86,13 +92,41 @@ fn lost_end_is_damage_and_is_kept() {
     let appended = fs::read(&file.path).unwrap();
     for end in 0..appended.len() {
         assert_kept(&file.path, &[&appended[..end], &vec![0; appended.len() - end]].concat());
+        assert_kept(&file.path, &appended[..end]);
     }
     file.distrust();
     file.write(Changes::new()).unwrap();
     let compacted = fs::read(&file.path).unwrap();
-    let first_key = compacted.len() - 3 * encode(&changes(&[("a", b"1")])).len();
-    for end in first_key..compacted.len() {
-        assert_kept(&file.path, &compacted[..end]);
+    for bytes in [without_length(&compacted), compacted] {
+        for end in 0..bytes.len() {
+            assert_kept(&file.path, &bytes[..end]);
+        }
+    }
+}
+
+/// Returns the file that release 0.12.0 would have written.
+fn without_length(bytes: &[u8]) -> Vec<u8> {
+    [HEADER, &bytes[start_of_file(0).len()..]].concat()
+}
+
+#[test]
+fn converted_line_ends_are_damage() {
+    // A payload of ten bytes has a line feed as its length, which then grows beyond the file.
+    for value in [&b"12345"[..], b"1", b"one\r\ntwo"] {
+        let place = tempfile::tempdir().unwrap();
+        let (mut file, copy) = (open(place.path()), place.path().join("kv.damaged"));
+        for key in ["a", "b", "c"] {
+            file.write(changes(&[(key, value)])).unwrap();
+        }
+        let whole = fs::read(&file.path).unwrap();
+        for bytes in [without_length(&whole), whole] {
+            let lines = Vec::from_iter(bytes.split(|byte| *byte == b'\n'));
+            let converted = lines.join(&b"\r\n"[..]);
+            fs::write(&file.path, &converted).unwrap();
+            open(place.path());
+            assert_eq!(fs::read(&copy).unwrap(), converted);
+            fs::remove_file(&copy).unwrap();
+        }
     }
 }
 
@@ -142,7 +176,12 @@ fn format_of_the_file_stays() {
     file.write(changes(&[("a", b"1")])).unwrap();
     file.write(changes(&[("a", b""), ("b", b"\xf5\xf6")])).unwrap();
     let golden = b"SWIMKV\x00\x01\xf5\x03\x00\x00\x00\x00\xcd\x8d\x82\x81\xf5\x02\x06\x00\x00\x00\xbf\xa4\xf3\x76\x0a\x01\x61\x12\x01\x31\xf5\x01\x03\x00\x00\x00\x33\x20\x59\xb6\x0a\x01\x61\xf5\x02\x0b\x00\x00\x00\x83\x48\xb8\xfe\x0a\x01\x62\x12\x02\xf6\x00\xf6\x01\x18\x0d";
-    assert_eq!(fs::read(&file.path).unwrap(), golden);
+    let length = b"\xf5\x04\x14\x00\x00\x00\xc3\x4f\x56\x1000000000000000000098";
+    assert_eq!(fs::read(&file.path).unwrap(), [&golden[..8], length, &golden[8..]].concat());
+    // Release 0.12.0 writes the same file without the length.
+    fs::write(&file.path, golden).unwrap();
+    assert_eq!(open(place.path()).keys, file.keys);
+    assert!(!place.path().join("kv.damaged").exists());
 }
 
 #[test]
