@@ -112,7 +112,12 @@ fn all_files_come_back_without_a_command() {
     let second =
         run(&["agent", "--bind=127.0.0.1:0", "--http-addr=none", "--log-level=off", &flag]);
     assert_fails(&second, 1, "another agent is running on it");
-    until("no problem is left", || problems(&agent) == "[]");
+    until("no problem is left", || {
+        for (file, _) in FILES {
+            let _ = fs::remove_file(data.join(format!("{file}.replaced")));
+        }
+        problems(&agent) == "[]"
+    });
     drop(agent);
     assert_restart_finds_all(&data);
 }
@@ -132,6 +137,40 @@ fn each_replaced_file_comes_back() {
     agent.process.signal(Signal::TERM);
     assert!(agent.process.wait().success());
     assert_restart_finds_all(&data);
+}
+
+#[test]
+fn backup_over_a_running_agent_is_kept() {
+    let (data, backup) = (directory("replaced-data"), directory("replaced-backup"));
+    let start = || Agent::start("a", &["--data-dir", data.to_str().unwrap()]);
+    let files = ["kv.state", "services.json"];
+    let kept = |file: &str| data.join(format!("{file}.replaced"));
+    let agent = start();
+    agent.ok(&["kv", "set", "shard/7", "ready"]);
+    agent.ok(&["service", "add", "worker", "--port=1"]);
+    for file in files {
+        fs::copy(data.join(file), backup.join(file)).unwrap();
+    }
+    agent.ok(&["kv", "rm", "shard/7"]);
+    agent.ok(&["service", "rm", "worker"]);
+    for file in files {
+        fs::rename(backup.join(file), data.join(file)).unwrap();
+    }
+    until("both are kept", || files.iter().all(|it| kept(it).exists() && data.join(it).exists()));
+    drop(agent);
+
+    let agent = start();
+    let advice = "kv.state.replaced, services.json.replaced: delete them, or stop the agent";
+    until("a restart keeps the advice", || problems(&agent).contains(advice));
+    assert!(agent.ok(&["info"]).contains("services.json.replaced") && statuses(&agent).is_empty());
+    drop(agent);
+    for file in files {
+        fs::rename(kept(file), data.join(file)).unwrap();
+    }
+    let agent = start();
+    until("the service is back", || statuses(&agent) == ["worker passing"]);
+    assert_eq!(agent.ok(&["kv", "get", "a", "shard/7"]).trim(), "ready");
+    assert_eq!(problems(&agent), "[]");
 }
 
 #[test]

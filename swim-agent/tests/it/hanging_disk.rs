@@ -73,7 +73,7 @@ fn each_file_reports_its_trouble_and_delays_no_other() {
     until("all four are problems", || problems() == 4);
     let info = agent.ok(&["info"]);
     assert!(
-        info.contains("the data directory is not written")
+        info.contains("the data directory needs attention")
             && info.contains("handlers.json has hung")
     );
     assert!(agent.json(&["info"])["counters"]["state_errors"].as_u64().unwrap() >= 3);

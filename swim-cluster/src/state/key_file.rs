@@ -80,7 +80,7 @@ pub(crate) struct KeyFile {
 impl KeyFile {
     /// Reads the file, and keeps a copy if it is damaged. A missing file has no keys. O(bytes).
     pub(crate) fn read(directory: DataDir, path: PathBuf) -> Result<Self, StateError> {
-        match directory.access(&path, || read_keys(&path)) {
+        match directory.read(&path, || read_keys(&path)) {
             Ok(keys) => Ok(Self { directory, path, keys, file: None, length: 0, compact: 0 }),
             Err(source) => Err(StateError::Io { path, source }),
         }

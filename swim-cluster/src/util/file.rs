@@ -125,9 +125,15 @@ impl NewFile {
 
     /// Replaces the target, and stores that on disk. The errors are those of [`replace`].
     pub(crate) fn commit(self) -> io::Result<()> {
+        self.commit_after(|| Ok(()))
+    }
+
+    /// Like [`commit`](Self::commit). No wait for the disk lies between `last_step` and the rename.
+    pub(crate) fn commit_after(self, last_step: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         // A directory that cannot be synced is an error while the old file is still in place.
         let sync = directory_sync(&self.target)?;
         sync()?;
+        last_step()?;
         self.rename()?;
         sync().map_err(|error| io::Error::new(error.kind(), Unconfirmed(error)))
     }

@@ -162,6 +162,7 @@ pub struct InfoBody {
     /// Meanwhile the agent gives an error instead of an answer that could lack their services.
     pub members_awaited: MissingBody,
     /// Each file of the data directory that hangs or cannot be written, with the reason.
+    /// A further entry names the files that the agent has kept as NAME.replaced.
     pub data_dir_problems: Vec<String>,
     /// Each address of a listener that is not bound yet, with the reason. The agent keeps trying.
     pub unbound_addresses: Vec<String>,

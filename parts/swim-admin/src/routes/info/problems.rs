@@ -131,7 +131,7 @@ fn add_failures(info: &InfoBody, affected: &Affected, problems: &mut Vec<Problem
     }
     if !info.data_dir_problems.is_empty() {
         let note = info.data_dir_problems.join("; ");
-        problems.push(failure("the data directory is not written", note));
+        problems.push(failure("the data directory needs attention", note));
     }
     if let Some(why) = &info.failed_reload {
         problems.push(failure("the last reload has failed", why));
