@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use swim_cli::output::failure::Failure;
-use swim_cluster::internal::{check_path, host_name};
+use swim_cluster::internal::{Arrival, check_path, host_name};
 use tracing::warn;
 
 use crate::renamed_host;
@@ -64,6 +64,8 @@ pub struct Choice {
     pub path: Option<PathBuf>,
     /// Whether the path depends on the host name.
     pub is_named_after_host: bool,
+    /// The end of the search for the data of a former host name, if the disk hangs.
+    pub arrival: Option<Arrival>,
 }
 
 /// Chooses the agent's directory. If the host was renamed, the former data is moved there.
@@ -87,13 +89,13 @@ pub async fn choose(settings: &Settings) -> Result<Choice, Failure> {
             let keyring = settings.keyring_file.as_ref().and_then(|it| it.0.file());
             let name = host_name().unwrap_or_default();
             let taken = renamed_host::take_over(&path, name, keyring.map(Path::to_owned)).await;
-            taken.map_err(|why| Failure::Failed(format!("{why} ({REMEDY})")))?;
-            return Ok(Choice { path: Some(path), is_named_after_host: true });
+            let arrival = taken.map_err(|why| Failure::Failed(format!("{why} ({REMEDY})")))?;
+            return Ok(Choice { path: Some(path), is_named_after_host: true, arrival });
         }
         Some(DefaultDirectory::Named(path) | DefaultDirectory::OfUnit(path)) => Some(path),
         None => settings.data_dir.clone(),
     };
-    Ok(Choice { path, is_named_after_host: false })
+    Ok(Choice { path, is_named_after_host: false, arrival: None })
 }
 
 /// Returns why this user could not start an agent with the default directory. It changes nothing.

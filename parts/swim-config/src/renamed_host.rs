@@ -5,25 +5,27 @@
 //! they leave each other's directories alone. Clones may have the same ID, so the agent never takes
 //! over the former name.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 
 use swim_cluster::Node;
 use swim_cluster::internal::file::{self, Readers};
-use swim_cluster::internal::{BackgroundFile, Contents, DataDir, IdleDirectory};
-use swim_cluster::swim_transport::internal::blocking;
+use swim_cluster::internal::{Arrival, BackgroundFile, Contents, DataDir, IdleDirectory};
+use swim_cluster::swim_transport::internal::{blocking, boxed};
 use tokio::runtime::Handle;
-use tokio::time::timeout;
-use tracing::{info, warn};
+use tokio::time::{sleep, timeout};
+use tracing::{error, info, warn};
 
 /// The file with the mark. An empty one is no mark.
 const MARK_FILE: &str = "machine-id";
 /// The mark of a machine without an ID. Such a directory may be that of another host.
 const UNKNOWN: &[u8] = b"unknown\n";
-/// Longest wait for each of the test for a directory, its search and its move.
+/// Longest wait of a start for the search and the move. A network disk is slowest at first.
 const DISK_TIMEOUT: Duration = Duration::from_secs(30);
-const HANGS: &str = "the disk does not respond";
+/// Pause after a failed attempt of an agent that runs already.
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// Returns the mark of this machine, which is its ID as described in machine-id(5).
 fn own_mark() -> Vec<u8> {
@@ -35,57 +37,94 @@ fn own_mark() -> Vec<u8> {
     files.iter().filter_map(|it| fs::read(it).ok()).find(is_id).unwrap_or_else(|| UNKNOWN.into())
 }
 
-/// Moves the directory of a former host name to `own`, unless that exists.
+/// Moves the directory of a former host name to `own`, unless that exists. If the disk hangs, that
+/// goes on in the background, and the node must not access `own` before the returned arrival.
 ///
 /// # Errors
-/// The search does not end, or the directory cannot be moved. A start without it would leave its
-/// data behind for good.
+/// The search or the move fails. A start with a new directory would leave the data behind for good.
 pub(crate) async fn take_over(
     own: &Path,
     name: String,
     keyring: Option<PathBuf>,
-) -> Result<(), String> {
-    let (runtime, target) = (Handle::current(), own.to_owned());
-    // A network disk is slowest at its first access.
-    let exists = timeout(DISK_TIMEOUT, blocking::spawn(&runtime, move || target.exists())).await;
-    // The node reports a disk that hangs, and starts without it.
-    let Ok(Ok(false)) = exists else { return Ok(()) };
-    let target = own.to_owned();
-    let search =
-        blocking::spawn(&runtime, move || find_former(&target, &own_mark(), keyring.as_deref()));
-    let Ok(Ok(former)) = timeout(DISK_TIMEOUT, search).await else {
-        return Err(format!(
-            "cannot look for the data of a former host name beside {own:?}: {HANGS}"
-        ));
+) -> Result<Option<Arrival>, String> {
+    let own = own.to_owned();
+    run_to_end(move || move_former(&own, &name, &own_mark(), keyring.as_deref())).await
+}
+
+/// Returns the result of `attempt` if it comes in time. Otherwise the agent starts, and can no
+/// longer end with an error. So the attempt is then repeated until it succeeds.
+async fn run_to_end(
+    attempt: impl Fn() -> Result<(), String> + Clone + Send + 'static,
+) -> Result<Option<Arrival>, String> {
+    let start = move || {
+        let task = blocking::spawn(&Handle::current(), attempt.clone());
+        Box::pin(async move { task.await.map_err(|error| error.to_string())? })
     };
-    let Some(former) = former else { return Ok(()) };
-    let (path, target) = (former.path().to_owned(), own.to_owned());
-    let moving = blocking::spawn(&runtime, move || former.rename(&name, &target));
-    let why = match timeout(DISK_TIMEOUT, moving).await {
-        Ok(Ok(Ok(()))) => {
-            info!("the host has a new name, so the data directory {path:?} is now {own:?}");
-            return Ok(());
+    let mut running = start();
+    if let Ok(result) = timeout(DISK_TIMEOUT, &mut running).await {
+        return result.map(|()| None);
+    }
+    let arrival = Arrival::default();
+    let awaited = Arc::clone(&arrival);
+    tokio::spawn(boxed(async move {
+        let mut logged = String::new();
+        while let Err(why) = running.await {
+            if why != logged {
+                error!("{why}; this agent stores nothing meanwhile, and tries again");
+                logged = why;
+            }
+            sleep(RETRY_PAUSE).await;
+            running = start();
         }
-        Ok(Ok(Err(error))) => error.to_string(),
-        Ok(Err(_)) | Err(_) => HANGS.to_owned(),
-    };
-    Err(format!("cannot take over the data of the former host name in {path:?}: {why}"))
+        arrival.get_or_init(|| ());
+    }));
+    Ok(Some(awaited))
+}
+
+fn move_former(own: &Path, name: &str, mark: &[u8], keyring: Option<&Path>) -> Result<(), String> {
+    let former = find_former(own, mark, keyring).map_err(|why| {
+        format!("cannot look for the data of a former host name beside {own:?}: {why}")
+    })?;
+    let Some(former) = former else { return Ok(()) };
+    let path = former.path().to_owned();
+    former.rename(name, own).map_err(|why| {
+        format!("cannot take over the data of the former host name in {path:?}: {why}")
+    })?;
+    info!("the host has a new name, so the data directory {path:?} is now {own:?}");
+    Ok(())
+}
+
+/// Returns `None` for a path that has nothing for this agent. Any other error may hide its data, as
+/// when a network disk times out.
+fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    use io::ErrorKind::{FileTooLarge, IsADirectory, NotADirectory, NotFound, PermissionDenied};
+    result.map(Some).or_else(|error| match error.kind() {
+        NotFound | NotADirectory | IsADirectory | FileTooLarge | PermissionDenied => Ok(None),
+        _ => Err(error),
+    })
 }
 
 /// Returns the directory to take over, or logs those that are left behind.
-fn find_former(own: &Path, mark: &[u8], keyring: Option<&Path>) -> Option<IdleDirectory> {
-    if own.exists() {
-        return None;
+fn find_former(
+    own: &Path,
+    mark: &[u8],
+    keyring: Option<&Path>,
+) -> io::Result<Option<IdleDirectory>> {
+    if if_present(fs::metadata(own))?.is_some() {
+        return Ok(None);
     }
-    let siblings = fs::read_dir(own.parent()?).ok()?.flatten().map(|entry| entry.path());
-    let marked =
-        siblings.filter(|it| file::read(&it.join(MARK_FILE), 1).is_ok_and(|it| it == mark));
-    let mut idle = Vec::from_iter(marked.filter_map(|path| IdleDirectory::lock(&path).ok()));
+    let mut idle = Vec::new();
+    for sibling in if_present(fs::read_dir(own.with_file_name("")))?.into_iter().flatten() {
+        let path = sibling?.path();
+        if if_present(file::read(&path.join(MARK_FILE), 1))?.is_some_and(|it| it == mark) {
+            idle.extend(IdleDirectory::lock(&path).ok());
+        }
+    }
     let why = match &idle[..] {
-        [] => return None,
+        [] => return Ok(None),
         _ if mark == UNKNOWN => "this machine has no ID",
         [only] if keyring.is_some_and(|it| is_within(it, only.path())) => "it has the keyring",
-        [_] => return idle.pop(),
+        [_] => return Ok(idle.pop()),
         _ => "there are several",
     };
     let mut paths = Vec::from_iter(idle.iter().map(IdleDirectory::path));
@@ -94,7 +133,7 @@ fn find_former(own: &Path, mark: &[u8], keyring: Option<&Path>) -> Option<IdleDi
         "this agent starts with a new data directory, and does not take over that of a former host \
          name because {why}: {paths:?}; to use one with its former name, set `data_dir`"
     );
-    None
+    Ok(None)
 }
 
 fn is_within(file: &Path, directory: &Path) -> bool {
@@ -124,6 +163,8 @@ pub async fn keep_mark(node: Node, directory: PathBuf, is_named_after_host: bool
 
 #[cfg(test)]
 mod tests {
+    use std::sync::{Mutex, mpsc};
+
     use super::*;
 
     fn marked(place: &Path, name: &str, mark: &[u8]) -> PathBuf {
@@ -133,29 +174,49 @@ mod tests {
         path
     }
 
-    #[cfg(target_os = "linux")]
     #[tokio::test(start_paused = true)]
-    async fn slow_search_starts_no_empty_directory() {
+    async fn slow_attempt_is_repeated_until_it_succeeds() {
+        let (results, received) = mpsc::channel();
+        let received = Arc::new(Mutex::new(received));
+        let attempt = move || received.lock().unwrap().recv().unwrap();
+        results.send(Err("in time".to_owned())).unwrap();
+        assert_eq!(run_to_end(attempt.clone()).await, Err("in time".to_owned()));
+
+        let (started, ()) =
+            tokio::join!(biased; run_to_end(attempt), tokio::time::advance(DISK_TIMEOUT));
+        let arrival = started.unwrap().expect("the agent starts during the search");
+        results.send(Err("late".to_owned())).unwrap();
+        sleep(RETRY_PAUSE / 2).await;
+        assert_eq!(arrival.get(), None);
+        results.send(Ok(())).unwrap();
+        while arrival.get().is_none() {
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn failed_search_starts_no_empty_directory() {
         let place = tempfile::tempdir().unwrap();
-        let (own, pipe) = (place.path().join("new"), place.path().join("old").join(MARK_FILE));
-        fs::create_dir(pipe.parent().unwrap()).unwrap();
-        // A child process would hold the locks of other tests for a moment.
-        rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).unwrap();
-        let hang = async {
-            // This returns when the search has opened the pipe.
-            let writer = tokio::task::spawn_blocking(|| fs::File::create(pipe)).await;
-            tokio::time::advance(DISK_TIMEOUT).await;
-            writer
-        };
-        let (taken, _writer) = tokio::join!(take_over(&own, "new".to_owned(), None), hang);
-        assert!(taken.unwrap_err().ends_with(HANGS));
+        let (own, old) = (place.path().join("new"), marked(place.path(), "old", b"1"));
+        let mark = old.join(MARK_FILE);
+        fs::remove_file(&mark).unwrap();
+        // A loop of links stands for an error of the disk.
+        std::os::unix::fs::symlink(&mark, &mark).unwrap();
+        assert!(move_former(&own, "new", b"1", None).unwrap_err().starts_with("cannot look"));
+        fs::remove_file(&mark).unwrap();
+        fs::write(mark, "1").unwrap();
+        move_former(&own, "new", b"1", None).unwrap();
+        assert!(own.exists() && !old.exists());
     }
 
     #[test]
     fn only_the_one_idle_marked_directory_is_taken() {
         let place = tempfile::tempdir().unwrap();
         let (place, own) = (place.path(), place.path().join("new"));
-        let found = |mark, keyring| find_former(&own, mark, keyring).map(|it| it.path().to_owned());
+        let found = |mark, keyring| {
+            find_former(&own, mark, keyring).unwrap().map(|it| it.path().to_owned())
+        };
         marked(place, "other-host", b"2");
         marked(place, "named", b"");
         marked(place, "without-id", UNKNOWN);
