@@ -83,7 +83,7 @@ pub fn run(Args { mut files, format, mut flags }: Args) -> Result<(), Failure> {
     let (mut errors, lines, warnings) =
         match settings::load(&flags.with_environment(), Scope::Start) {
             Ok(mut loaded) => {
-                let keyring = loaded.settings.keyring_file.as_ref().and_then(|it| it.0.file());
+                let keyring = loaded.settings.keyring_file.as_ref().map(|it| it.path.as_path());
                 loaded.warnings.extend(keyring.and_then(owner_warning));
                 loaded.warnings.extend(default_directory::warning(&loaded.settings));
                 let bind = loaded.settings.bind.as_ref();

@@ -86,9 +86,9 @@ pub async fn choose(settings: &Settings) -> Result<Choice, Failure> {
     }
     let path = match found {
         Some(DefaultDirectory::Named(path)) if settings.name.is_none() => {
-            let keyring = settings.keyring_file.as_ref().and_then(|it| it.0.file());
+            let keyring = settings.keyring_file.as_ref().map(|it| it.path.clone());
             let name = host_name().unwrap_or_default();
-            let taken = renamed_host::take_over(&path, name, keyring.map(Path::to_owned)).await;
+            let taken = renamed_host::take_over(&path, name, keyring).await;
             let arrival = taken.map_err(|why| Failure::Failed(format!("{why} ({REMEDY})")))?;
             return Ok(Choice { path: Some(path), is_named_after_host: true, arrival });
         }

@@ -1,22 +1,21 @@
 //! Completes the history of a keyring file that was replaced while the agent was down.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use swim_cluster::Node;
 use swim_cluster::internal::KeyHistory;
-use swim_cluster::keys::{Keyring, Keys, write_private};
+use swim_cluster::keys::{KeyId, write_private};
 use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 
-/// Records the keys of the start once the node has met a member. Until then they may be wrong, and
-/// `swim init` must be able to restore the former ones.
-pub(super) async fn confirm(node: Node, keys: Keys) {
-    let Some(path) = keys.file().map(Path::to_owned) else { return };
+/// Records the primary key of the start once the node has met a member. Until then it may be wrong,
+/// and `swim init` must be able to restore the former one.
+pub(super) async fn confirm(node: Node, keyring: PathBuf, primary: KeyId) {
     if node.watch().wait_for(|members| members.live_count() > 1).await.is_err() {
         return;
     }
-    let recorded = blocking::try_spawn(&Handle::current(), move || record(&path, keys.ring()));
+    let recorded = blocking::try_spawn(&Handle::current(), move || record(&keyring, primary));
     if let Ok(task) = recorded
         && let Ok(Err(error)) = task.await
     {
@@ -25,10 +24,10 @@ pub(super) async fn confirm(node: Node, keys: Keys) {
 }
 
 /// Creates no history, and leaves one alone that a rotation has written since the start.
-fn record(keyring: &Path, keys: &Keyring) -> io::Result<()> {
+fn record(keyring: &Path, primary: KeyId) -> io::Result<()> {
     let history = KeyHistory::read(keyring)?;
-    if history.latest().is_none() || history.contains(keys.primary().id()) {
+    if history.latest().is_none() || history.contains(primary) {
         return Ok(());
     }
-    write_private(&KeyHistory::path(keyring), history.after(None, keys).to_text().as_bytes())
+    write_private(&KeyHistory::path(keyring), history.followed_by([primary]).to_text().as_bytes())
 }

@@ -42,6 +42,7 @@ mod hanging_disk;
 mod history;
 mod http;
 mod json_log;
+mod key_memory;
 mod keys;
 mod kv;
 mod limits;

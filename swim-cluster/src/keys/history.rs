@@ -50,8 +50,14 @@ impl KeyHistory {
         let old_keys = old.into_iter().flat_map(Keyring::keys);
         let removed = old_keys.filter(|key| new.get(key.id()).is_none());
         let primary = old.into_iter().chain([new]).map(Keyring::primary);
+        self.followed_by(removed.chain(primary).map(Key::id))
+    }
+
+    /// Returns the history with these keys at its end.
+    #[must_use]
+    pub fn followed_by(&self, latest: impl IntoIterator<Item = KeyId>) -> Self {
         let mut ids = self.0.clone();
-        for id in removed.chain(primary).map(Key::id) {
+        for id in latest {
             ids.retain(|it| *it != id);
             ids.push(id);
         }

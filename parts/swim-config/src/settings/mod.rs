@@ -17,6 +17,7 @@ mod flags;
 pub mod fuzz;
 mod handlers;
 mod hints;
+mod keyring;
 mod kind;
 mod listeners;
 mod metadata;
@@ -152,6 +153,10 @@ fn load_files(
     report.finish();
     if report.error_count() > 0 {
         return Err(Rejected { report: Box::new(report), log_format: settings.log_format });
+    }
+    if running.is_some() {
+        // The node reads its keys itself.
+        settings.drop_keys();
     }
     let warnings = report.lines(report.warnings());
     Ok(Loaded { settings, tls, shown: shown::of(&sources), warnings })

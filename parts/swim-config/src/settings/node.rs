@@ -46,7 +46,7 @@ impl Settings {
             builder = builder.discover_interface(interface);
         }
         if let Some(keyring) = &self.keyring_file {
-            builder = builder.seal(keyring.0.clone(), self.sealing.into());
+            builder = builder.seal(keyring.keys().clone(), self.sealing.into());
         }
         if self.transport != Transport::Quic {
             let hint = "; for a wrong key, get a new invitation (`swim invite`)";
@@ -59,6 +59,13 @@ impl Settings {
             builder = builder.data_dir(directory);
         }
         builder
+    }
+
+    /// Wipes this copy of the encryption keys. [`node`](Self::node) panics from then on.
+    pub fn drop_keys(&mut self) {
+        if let Some(keyring) = &mut self.keyring_file {
+            keyring.drop_keys();
+        }
     }
 
     /// Returns whether the node stays on loopback by default, as far as that is known without DNS.

@@ -18,6 +18,7 @@ use crate::settings::bind::Bind;
 use crate::settings::choices::{
     LogFormat, LogLevel, Profile, Sealing, SocketMode, TlsMode, TlsNames, Transport,
 };
+use crate::settings::keyring::Keyring;
 use crate::settings::kind::{
     any_text, boolean, choice, count, file, millis, number, path, size, text, time,
 };
@@ -26,7 +27,7 @@ use crate::settings::report::Report;
 use crate::settings::setting::{
     About, Arity, Setting, Sources, list, list_or, optional, settings, table, value,
 };
-use crate::settings::values::{self, Keyring, TokenFile};
+use crate::settings::values::{self, TokenFile};
 use crate::settings::{handlers, metadata};
 
 pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(Table::new);

@@ -65,7 +65,7 @@ pub fn run(Args { flags }: Args) -> Result<(), Failure> {
     if settings.sealing == Sealing::Accept {
         print_stderr("warning: this agent sends plaintext, so the other host needs `sealing` too");
     }
-    let (cluster, keys) = (settings.cluster.clone(), keyring.0.ring().clone());
+    let (cluster, keys) = (settings.cluster.clone(), keyring.keys().ring().clone());
     let seeds = if has_given_seeds { settings.join.clone() } else { seeds(&flags, &settings)? };
     let line = Invitation { cluster, keys, seeds }.to_line();
     // Leaves room for other encodings and line ends.
