@@ -18,7 +18,7 @@ pub use crate::kv::lasting_keys::LastingKeys;
 pub use crate::kv::stored::{OpeningKeys, StoreError, StoredKeys};
 pub use crate::node::queries::send_event_after_join;
 pub use crate::state::background_file::{BackgroundFile, Contents};
-pub use crate::state::data_dir::DataDir;
+pub use crate::state::data_dir::{Arrival, DataDir};
 pub use crate::state::event_record::EventRecord;
 pub use crate::state::rename::IdleDirectory;
 pub use crate::state::store::check_path;

@@ -25,6 +25,7 @@ use crate::driver::rebind::{Rebind, rebind};
 use crate::error::SpawnError;
 #[cfg(feature = "seal")]
 use crate::keys::{Keys, Mode};
+use crate::state::data_dir::Arrival;
 
 /// Settings of a node. Everything has a default. To leave loopback, a node needs keys (`seal`) or
 /// [`allow_plaintext`](Self::allow_plaintext).
@@ -65,6 +66,7 @@ pub(crate) struct Settings {
     pub(crate) resolver: Resolver,
     pub(crate) discovery: Discovery,
     pub(crate) data_dir: Option<PathBuf>,
+    pub(crate) data_dir_arrival: Option<Arrival>,
     pub(crate) patterns: Patterns,
     pub(crate) keys: Option<GivenKeys>,
     pub(crate) allows_plaintext: bool,
@@ -146,6 +148,7 @@ impl Default for NodeBuilder {
             resolver: Resolver::default(),
             discovery: Discovery::default(),
             data_dir: None,
+            data_dir_arrival: None,
             patterns: Patterns::Exact,
             keys: None,
             allows_plaintext: false,
@@ -525,6 +528,13 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     #[doc(hidden)]
     pub fn max_streams(mut self, streams: usize) -> Self {
         self.settings.core.max_streams = streams;
+        self
+    }
+
+    /// Treats the data directory like one that hangs, until the program has moved it to its path.
+    #[doc(hidden)]
+    pub fn data_dir_after(mut self, arrival: Option<Arrival>) -> Self {
+        self.settings.data_dir_arrival = arrival;
         self
     }
 

@@ -143,7 +143,8 @@ struct Restored {
 
 /// Opens the data directory, if there is one, and adds its state to the settings.
 async fn restore(settings: &mut Settings, configured: &Configured) -> Result<Restored, SpawnError> {
-    let (meter, data_dir) = (Arc::new(Meter::default()), DataDir::default());
+    let meter = Arc::new(Meter::default());
+    let data_dir = DataDir::after(settings.data_dir_arrival.take());
     #[cfg(feature = "seal")]
     if let Some(keys) = &configured.keys {
         data_dir.set_keyring(Arc::clone(keys) as _);

@@ -8,7 +8,6 @@ use std::str::FromStr;
 use swim_admin::Token;
 use swim_admin::address::with_port;
 use swim_cli::client::token_file;
-use swim_cluster::keys::Keys;
 use swim_cluster::swim_core::Mechanisms;
 use swim_cluster::{Node, Seed, no_host, parse_socket_addr};
 
@@ -138,21 +137,5 @@ impl TokenFile {
 
     pub(crate) fn overlaps(&self, other: &Self) -> bool {
         self.tokens.iter().any(|token| other.tokens.contains(token))
-    }
-}
-
-/// The keys of a keyring file. Two are equal if they have the same path.
-#[derive(Debug, Clone)]
-pub struct Keyring(pub Keys);
-
-impl Keyring {
-    pub(crate) fn read(path: &Path) -> Result<Self, String> {
-        Keys::read(path).map(Self).map_err(|error| error.to_string())
-    }
-}
-
-impl PartialEq for Keyring {
-    fn eq(&self, other: &Self) -> bool {
-        self.0.file() == other.0.file()
     }
 }
