@@ -50,7 +50,8 @@ def queries(dashboard, to):
     rules = [{"record": f"query:{number}", "expr": query} for number, query in enumerate(written)]
     # promtool reads YAML, which includes JSON.
     pathlib.Path(to).write_text(json.dumps({"groups": [{"name": "grafana", "rules": rules}]}))
-    return [f"variable left in {query}" for query in written if "$" in query]
+    # "$1" is a group of `label_replace`.
+    return [f"variable left in {it}" for it in written if "$" in it.replace('"$1"', "")]
 
 
 def main():
