@@ -5,7 +5,7 @@
 //! absolute names, because the library reports only the error of the last search domain.
 
 use std::io;
-use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig};
@@ -103,7 +103,14 @@ impl Servers {
 }
 
 /// Returns a resolver that asks only this server, and has no cache and no hosts file.
-fn resolver(server: SocketAddr, options: &Options) -> Result<TokioResolver, String> {
+fn resolver(mut server: SocketAddr, options: &Options) -> Result<TokioResolver, String> {
+    // A wildcard stands for this host. The answer comes from loopback, and the library drops each
+    // answer from another address than it has asked.
+    match server.ip().to_canonical() {
+        IpAddr::V4(ip) if ip.is_unspecified() => server.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(ip) if ip.is_unspecified() => server.set_ip(Ipv6Addr::LOCALHOST.into()),
+        _ => {}
+    }
     let unusable = |why: &dyn std::fmt::Display| format!("the DNS server {server}: {why}");
     let source = link_local_source(server).map_err(|error| unusable(&error))?;
     let mut connections = vec![ConnectionConfig::tcp()];

@@ -130,7 +130,7 @@ fn name_server(line: &str) -> Option<Result<SocketAddr, String>> {
     let mut words = line.split([';', '#']).next()?.split_whitespace();
     let ("nameserver", given) = (words.next()?, words.next()?) else { return None };
     let (ip, interface) = given.split_once('%').unwrap_or((given, ""));
-    let mut address = SocketAddr::new(ip.parse().ok()?, DNS_PORT);
+    let mut address = SocketAddr::new(ip.parse().ok().or_else(|| inet_aton(ip))?, DNS_PORT);
     if let SocketAddr::V6(address) = &mut address
         && address.ip().is_unicast_link_local()
     {
@@ -140,6 +140,29 @@ fn name_server(line: &str) -> Option<Result<SocketAddr, String>> {
         address.set_scope_id(index);
     }
     Some(Ok(address))
+}
+
+/// Reads the further forms of IPv4 that inet_aton(3) has, such as `0`, `127.1` and `0x7f.0.0.01`.
+#[cfg(target_os = "linux")]
+fn inet_aton(text: &str) -> Option<std::net::IpAddr> {
+    let number = |part: &str| {
+        let (digits, radix) = match part.strip_prefix("0x").or_else(|| part.strip_prefix("0X")) {
+            Some(digits) => (digits, 16),
+            None => (part, if part.starts_with('0') { 8 } else { 10 }),
+        };
+        u32::from_str_radix(digits, radix).ok().filter(|_| !digits.starts_with('+'))
+    };
+    let numbers: Vec<u32> = text.split('.').map(number).collect::<Option<_>>()?;
+    // The last number fills all remaining bytes.
+    let (last, first) = numbers.split_last().filter(|_| numbers.len() <= 4)?;
+    let mut bytes = last.to_be_bytes();
+    for (byte, number) in bytes.iter_mut().zip(first) {
+        if *byte != 0 {
+            return None;
+        }
+        *byte = u8::try_from(*number).ok()?;
+    }
+    Some(bytes.into())
 }
 
 /// Also finds an interface that has only a link-local address, which `if_addrs` may leave out.
@@ -193,6 +216,18 @@ mod tests {
         assert_eq!(parse("search a.test").servers, [server(1)]);
         let file = String::from_iter((2..7).map(|host| format!("nameserver 127.0.0.{host}\n")));
         assert_eq!(parse(&file).servers, [2, 3, 4].map(server));
+    }
+
+    #[test]
+    fn short_forms_of_ipv4_are_read() {
+        let server = |text: &str| name_server(&format!("nameserver {text}"));
+        for (text, ip) in [("0", [0; 4]), ("127.1", [127, 0, 0, 1]), ("0xa.010.258", [10, 8, 1, 2])]
+        {
+            assert_eq!(server(text), Some(Ok((ip, 53).into())), "{text}");
+        }
+        for text in ["1.2.3.4.5", "1.2.3.256", "256.1", "1..2", "+1", "08", "dns"] {
+            assert_eq!(server(text), None, "{text}");
+        }
     }
 
     #[test]

@@ -56,6 +56,17 @@ async fn srv_record_is_joined_through_its_targets() {
     assert_eq!(other.join(vec!["srv:_swim._udp.test".to_owned()]).await.unwrap(), 1);
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn wildcard_server_is_that_of_this_host() {
+    let dns = Dns::start();
+    let first = agent("a", &dns).spawn().await.unwrap();
+    dns.hosts("a.test.", ips(&["127.0.0.1"]));
+    dns.services("swim.test.", vec![(1, "a.test.", first.local_addr().port())]);
+    let other = agent("b", &dns).dns_server(([0, 0, 0, 0], dns.address.port()).into());
+    alive(&other.join(["srv:swim.test"]).spawn().await.unwrap(), 2).await;
+}
+
 #[tokio::test]
 async fn unresolvable_srv_target_is_skipped() {
     let dns = Dns::start();
