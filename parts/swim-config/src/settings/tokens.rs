@@ -2,7 +2,8 @@
 //!
 //! **A token is valid only while its file contains it.** But nobody has asked for this reading, and
 //! a file may be half written. So a file that is missing, empty or invalid revokes tokens only
-//! after `GRACE`. A refused file adds no token, and one that cannot be read changes nothing.
+//! after `GRACE`. A refused file adds no token. One that cannot be read changes nothing, unless it
+//! has changed and the agent lacks the permission. It then counts as empty.
 //!
 //! A partial line looks like a token, and counts as one until the next reading.
 
@@ -16,6 +17,7 @@ use swim_util::right::Right;
 
 use crate::settings::table::Settings;
 use crate::settings::values::TokenFile;
+use crate::settings::values::file_version::FileVersion;
 
 /// The keys of the token files, and their rights.
 const RIGHTS: [(&str, Right); 3] = [
@@ -58,6 +60,10 @@ impl TokenFiles {
 
     /// Reads all files. Blocks.
     pub fn read_again(&self) -> Reading {
+        self.read_with(text_of)
+    }
+
+    fn read_with(&self, text_of: fn(&Path) -> io::Result<String>) -> Reading {
         let (mut valid, mut contained, mut problems) = (self.clone(), self.clone(), Vec::new());
         for (at, (key, right)) in RIGHTS.into_iter().enumerate() {
             let Some(known) = &self.0[at] else { continue };
@@ -65,14 +71,29 @@ impl TokenFiles {
             if !known.is_regular && !known.path.is_file() {
                 continue;
             }
+            let version = FileVersion::of(&known.path);
             let text = match text_of(&known.path) {
                 Ok(text) => text,
+                Err(why)
+                    if why.kind() == ErrorKind::PermissionDenied
+                        && known.version.is_outdated_by(version) =>
+                {
+                    contained.0[at] = Some(with_tokens_in("", known));
+                    problems.push(format!(
+                        "{key}: {why}; it has changed, so its former tokens are revoked"
+                    ));
+                    continue;
+                }
                 Err(why) => {
                     problems.push(format!("{key}: {why}; its former tokens stay valid"));
                     continue;
                 }
             };
-            contained.0[at] = Some(with_tokens_in(&text, known));
+            let kept = with_tokens_in(&text, known);
+            if kept == *known {
+                known.version.set(version);
+            }
+            contained.0[at] = Some(kept);
             match read_regular(&known.path, right) {
                 Ok(file) if file.tokens.is_empty() => {}
                 Ok(file) => valid.0[at] = Some(file),
@@ -181,6 +202,7 @@ mod tests {
     use swim_cluster::keys::write_private;
 
     use super::*;
+    use crate::settings::values::file_version::KnownVersion;
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -188,7 +210,8 @@ mod tests {
     fn files(folder: &Path, tokens: [&str; 3]) -> TokenFiles {
         TokenFiles(std::array::from_fn(|at| {
             let tokens = tokens[at].split_whitespace().map(Token::new).collect();
-            Some(TokenFile { tokens, path: folder.join(RIGHTS[at].0), is_regular: true })
+            let (path, version) = (folder.join(RIGHTS[at].0), KnownVersion::default());
+            Some(TokenFile { tokens, path, is_regular: true, version })
         }))
     }
 
@@ -249,6 +272,33 @@ mod tests {
     }
 
     #[test]
+    fn forbidden_file_revokes_only_if_it_has_changed() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, next) = (folder.path().join("token"), folder.path().join("next"));
+        let replace = |text: &str| {
+            write_private(&next, text.as_bytes()).unwrap();
+            fs::rename(&next, &path).unwrap();
+        };
+        replace("a");
+        let known = TokenFiles([Some(TokenFile::read(&path).unwrap()), None, None]);
+        // Root may read any file, so the error is given.
+        let forbidden = || known.read_with(|_| Err(ErrorKind::PermissionDenied.into()));
+        fs::set_permissions(&path, Permissions::from_mode(0o000)).unwrap();
+        assert_eq!(forbidden().contained, known);
+
+        // A later version that was read with the same tokens is no change either.
+        replace("a\n");
+        assert_eq!(known.read_again().contained, known);
+        assert_eq!(forbidden().contained, known);
+
+        replace("b\n");
+        assert_eq!(known.read_with(|_| Err(ErrorKind::OutOfMemory.into())).contained, known);
+        let read = forbidden();
+        assert!(read.contained.0[0].as_ref().is_some_and(|it| it.tokens.is_empty()));
+        assert!(read.problems[0].ends_with("are revoked"), "{:?}", read.problems);
+    }
+
+    #[test]
     fn only_a_lasting_change_revokes_tokens() {
         let folder = tempfile::tempdir().unwrap();
         let (folder, start) = (folder.path(), Instant::now());
@@ -276,7 +326,8 @@ mod tests {
         let path = folder.path().join("pipe");
         assert!(std::process::Command::new("mkfifo").arg(&path).status().unwrap().success());
         let tokens = vec![Token::new("a")];
-        let pipe = TokenFile { tokens, path: path.clone(), is_regular: false };
+        let version = KnownVersion::default();
+        let pipe = TokenFile { tokens, path: path.clone(), is_regular: false, version };
         let known = TokenFiles([Some(pipe), None, None]);
         let while_it_exists = known.read_again();
         fs::remove_file(path).unwrap();

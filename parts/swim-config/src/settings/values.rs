@@ -1,5 +1,7 @@
 //! The parsers of single settings.
 
+pub(crate) mod file_version;
+
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -12,6 +14,7 @@ use swim_cluster::keys::Keys;
 use swim_cluster::swim_core::Mechanisms;
 use swim_cluster::{Node, Seed, no_host, parse_socket_addr};
 
+use self::file_version::{FileVersion, KnownVersion};
 #[cfg(feature = "catalog")]
 use crate::settings::kind::{self, Kind};
 
@@ -116,24 +119,26 @@ pub struct TokenFile {
     pub path: PathBuf,
     /// False for a pipe, which is read only once.
     pub(crate) is_regular: bool,
+    /// The last version that had these tokens.
+    pub(crate) version: KnownVersion,
 }
 
 impl TokenFile {
     /// Reads the file of the operators. An empty one would lock them out.
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
-        Self::new(token_file::read(path)?, path)
+        Self::new(FileVersion::of(path), token_file::read(path)?, path)
     }
 
     /// Reads a file that revokes its right if it is empty.
     pub(crate) fn read_optional(path: &Path) -> Result<Self, String> {
-        Self::new(token_file::read_optional(path)?, path)
+        Self::new(FileVersion::of(path), token_file::read_optional(path)?, path)
     }
 
-    fn new(tokens: Vec<Token>, path: &Path) -> Result<Self, String> {
+    fn new(version: FileVersion, tokens: Vec<Token>, path: &Path) -> Result<Self, String> {
         let path = std::path::absolute(path).map_err(|error| error.to_string())?;
         // A file that has just been deleted must not pass for a pipe.
         let is_regular = path.metadata().ok().is_none_or(|it| it.is_file());
-        Ok(Self { tokens, path, is_regular })
+        Ok(Self { tokens, path, is_regular, version: KnownVersion::new(version) })
     }
 
     pub(crate) fn overlaps(&self, other: &Self) -> bool {
