@@ -45,6 +45,14 @@ pub enum User {
     Unknown(Obstacle),
 }
 
+impl User {
+    /// Returns true for a user with an ID that is not trusted. All users outside of a user
+    /// namespace share one ID, and so count as one user.
+    pub fn can_own_checks(self) -> bool {
+        matches!(self, Self::Other(_) | Self::Unknown(Obstacle::Outside))
+    }
+}
+
 /// The reason why the user of a client is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Obstacle {
@@ -58,6 +66,8 @@ pub enum Obstacle {
     NoLookup,
     /// The agent has the ID that the kernel gives for all users outside of its user namespace.
     Unmapped,
+    /// The client has that ID. It may be the host's root.
+    Outside,
 }
 
 impl Obstacle {
@@ -83,6 +93,10 @@ impl Obstacle {
             Self::Unmapped => with_remedies!(
                 "the agent runs as nobody, like all users outside of a user namespace: run it as \
                  another user,"
+            ),
+            Self::Outside => with_remedies!(
+                "the agent's user namespace shows all outside users as nobody, even root: run the \
+                 command as the agent's user or in its container,"
             ),
         }
     }
@@ -125,6 +139,10 @@ impl Grant {
     /// publish the output of its checks there, so a restricted client gets no reason of a check.
     pub fn shown_reason<'a>(self, status: &str, reason: &'a str) -> &'a str {
         let is_of_check = status != "maintenance" && !["", MEMBER_IS_DEAD].contains(&reason);
-        if self.is_restricted() && is_of_check { "output left out: use sudo" } else { reason }
+        match self.user {
+            User::Other(_) if is_of_check => "output left out: use sudo",
+            User::Unknown(_) if is_of_check => "output left out: your user is unknown",
+            _ => reason,
+        }
     }
 }

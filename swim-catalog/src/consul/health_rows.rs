@@ -4,9 +4,11 @@
 //! then the same as before, and a copy is several times cheaper than writing one.
 
 use std::collections::HashMap;
+use std::mem::{Discriminant, discriminant};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use swim_util::right::User;
 use tokio::time::Instant;
 
 use super::bodies::View;
@@ -18,8 +20,8 @@ const MAX_BYTES: usize = 16 << 20;
 /// above the limit would lose each row before the next answer needs it.
 const CLEARING_PAUSE: Duration = Duration::from_secs(60);
 
-/// The address of a listing's value, and whether the row is for restricted clients.
-type Key = (usize, bool);
+/// The address of a listing's value, and the kind of user, on which the shown reason depends.
+type Key = (usize, Discriminant<User>);
 
 /// A text, and all that it was made from.
 struct Row {
@@ -64,7 +66,7 @@ impl HealthRows {
     /// Returns the same as [`View::health_entry`].
     pub(super) fn get(&self, view: &View, listing: Listing) -> Vec<u8> {
         let kept = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (listing.value().as_ptr().addr(), view.grant.is_restricted());
+        let key = (listing.value().as_ptr().addr(), discriminant(&view.grant.user));
         let metadata_version = view.metadata_version;
         if let Some(row) = kept().rows.get(&key)
             && row.listing.is_clone_of(&listing)
@@ -97,14 +99,14 @@ mod tests {
         let listing = keys.entries(KEY_PREFIX).find_map(|it| Listing::read(&host, &it)).unwrap();
         let text = || vec![0; MAX_BYTES / 4].into();
         let row = || Row { listing: listing.clone(), metadata_version: 0, text: text() };
-        let mut kept = Kept::default();
+        let (mut kept, user) = (Kept::default(), discriminant(&User::Trusted));
         for key in (0..10).chain([3]) {
-            kept.insert((key, false), row());
+            kept.insert((key, user), row());
             assert!(kept.bytes <= MAX_BYTES && kept.bytes == kept.rows.len() * row().size());
         }
-        assert!((3..6).all(|key| kept.rows.contains_key(&(key, false))));
+        assert!((3..6).all(|key| kept.rows.contains_key(&(key, user))));
         tokio::time::advance(CLEARING_PAUSE).await;
-        kept.insert((10, false), row());
-        assert_eq!(Vec::from_iter(kept.rows.into_keys()), [(10, false)]);
+        kept.insert((10, user), row());
+        assert_eq!(Vec::from_iter(kept.rows.into_keys()), [(10, user)]);
     }
 }

@@ -43,7 +43,7 @@ struct Health {
     /// The report from which the check continues after a restart.
     report: Option<Report>,
     /// The first other user of the host that has reported to a TTL check.
-    owner: Option<u32>,
+    owner: Option<User>,
     /// The latest result before the thresholds, unless the check was restarted since.
     last_result: Option<Status>,
     /// Until then, a check that is not healthy runs each second.
@@ -286,7 +286,7 @@ impl Monitor {
         // A streak counts failures that are still below their threshold.
         let has_problem = verdict.status != Status::Passing || verdict.streak > 0;
         let is_renewal = status == Status::Passing && !has_problem;
-        is_renewal || user == User::Trusted || owner.is_none_or(|id| user == User::Other(id))
+        is_renewal || user == User::Trusted || owner.is_none_or(|it| it == user)
     }
 
     /// Lets the next other user that reports own the check.
@@ -299,8 +299,8 @@ impl Monitor {
         debug_assert!(self.plan.ttl().is_some(), "only a TTL check gets reports");
         // The report to a stopped check would never expire.
         self.running.get()?;
-        if let User::Other(id) = user {
-            lock(&self.health).owner.get_or_insert(id);
+        if user.can_own_checks() {
+            lock(&self.health).owner.get_or_insert(user);
         }
         self.record(status, output);
         Some(lock(&self.health).renew_report(self.plan.ttl()).clone())
@@ -389,6 +389,7 @@ mod tests {
 
     const TTL: Duration = Duration::from_secs(10);
     const FIRST: User = User::Other(1);
+    const OUTSIDE: User = User::Unknown(Obstacle::Outside);
     const SECOND: User = User::Other(2);
     const UNKNOWN: User = User::Unknown(Obstacle::HungUp);
 
@@ -417,6 +418,14 @@ mod tests {
                 assert_eq!(open_statuses(&monitor, user), [may_renew, false, false], "{status}");
             }
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn user_outside_the_namespace_owns_its_check() {
+        let monitor = started(&Check::ttl(TTL));
+        monitor.report(OUTSIDE, Critical, "");
+        assert_eq!(open_statuses(&monitor, OUTSIDE), [true; 3]);
+        assert_eq!(open_statuses(&monitor, FIRST), [false; 3]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -46,8 +46,8 @@ impl Users {
         let owner = self.owner(stream);
         let user = match owner {
             Err(obstacle) => User::Unknown(obstacle),
-            Ok(id) if id == self.own && Some(id) == self.unmapped => {
-                User::Unknown(Obstacle::Unmapped)
+            Ok(id) if Some(id) == self.unmapped => {
+                User::Unknown(if id == self.own { Obstacle::Unmapped } else { Obstacle::Outside })
             }
             Ok(id) if id == self.own || id == 0 => User::Trusted,
             Ok(id) => User::Other(id),
@@ -182,6 +182,8 @@ mod tests {
         let (_client, stream) = connect(&listener, "127.0.0.1").await;
         let mut users = Users { unmapped: Some(geteuid().as_raw()), ..Users::new(false) };
         assert_eq!(users.of(&stream), (User::Unknown(Obstacle::Unmapped), None));
+        users.own += 1;
+        assert_eq!(users.of(&stream), (User::Unknown(Obstacle::Outside), None));
     }
 
     #[tokio::test]

@@ -57,7 +57,7 @@ impl EventLine {
             StreamBody::User(it) => {
                 let (name, origin) = (printable(&it.name), printable(&it.origin));
                 let payload = match it.payload_left_out {
-                    true => "(payload hidden from you: use sudo)".to_owned(),
+                    true => "(payload hidden from you: see `swim info`)".to_owned(),
                     false => shortened_payload(&it.payload),
                 };
                 let details = format!("{name}  by {origin}: {payload}");

@@ -26,9 +26,13 @@ use crate::output::{self, wrap};
 const MEMBER_LABEL_WIDTH: usize = 22;
 const LABEL_WIDTH: usize = 33;
 
-/// Names the data that only root and the agent's user get.
-pub(crate) const HIDDEN: &str =
-    "hidden from you: keys, payloads and the output of checks; use sudo";
+/// Names the data that only root and the agent's user get. `sudo` does not help an unknown user.
+pub(crate) fn hidden(info: &InfoBody) -> &'static str {
+    match info.unknown_user {
+        Some(_) => "hidden from you: keys, payloads and the output of checks; your user is unknown",
+        None => "hidden from you: keys, payloads and the output of checks; use sudo",
+    }
+}
 
 /// A shorter lag is a part of normal operation.
 const NOTABLE_LAG_MS: u64 = 1_000;
@@ -210,7 +214,11 @@ fn fields(info: &InfoBody, tls_mode: Option<&str>) -> Vec<(&'static str, &'stati
         ),
         ("bound to", "bind_address", info.bind_address.clone()),
         ("HTTP API", "http_address", info.http_address.clone()),
-        ("left out", "restricted", if info.restricted { HIDDEN } else { "nothing" }.to_owned()),
+        (
+            "left out",
+            "restricted",
+            if info.restricted { hidden(info) } else { "nothing" }.to_owned(),
+        ),
         ("unknown user", "unknown_user", list_or(info.unknown_user.as_slice(), "", "no")),
         ("cluster", "cluster", output::printable(&info.cluster).into_owned()),
         ("sealing", "sealing", sealing::value(info, tls_mode)),

@@ -7,7 +7,7 @@ use ratatui::text::{Line, Span};
 use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::info::problems::{self, Severity};
 
-use crate::commands::info::HIDDEN;
+use crate::commands::info::hidden;
 use crate::commands::top::draw::theme::{Theme, bold};
 use crate::commands::top::state::TopState;
 use crate::output::{self, printable};
@@ -42,7 +42,7 @@ pub(super) fn header_lines(
     lines.extend(agent_lines(info, theme, width));
     lines.push(rates_line(state, info));
     if info.restricted {
-        lines.extend(wrapped(HIDDEN, Style::new(), width));
+        lines.extend(wrapped(hidden(info), Style::new(), width));
     }
     lines
 }
