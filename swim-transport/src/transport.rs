@@ -36,6 +36,7 @@ use crate::error::CertificateProblem;
 /// | keeps a connection to each peer | [`needs_handshakes`](Self::needs_handshakes), [`may_connect`](Self::may_connect), [`disconnect`](Self::disconnect) | all pairs of members connect |
 /// | authenticates peers | [`authenticated_names`](Self::authenticated_names), [`has_validated`](Self::has_validated) | a member can use any name |
 /// | has `authenticated_names` | [`sign`](Self::sign), [`verify`](Self::verify) | members drop all keys and events |
+/// | sends unprotected bytes over a network | [`is_plaintext`](Self::is_plaintext) | a node without keys accepts any host |
 /// | receives at several IPs | [`recv_with_destination`](Self::recv_with_destination) | QUIC over it may answer from the wrong IP |
 /// | has counters or a certificate | [`net_stats`](Self::net_stats), [`certificate_expiry`](Self::certificate_expiry) | the metrics lack them |
 ///
@@ -170,6 +171,14 @@ pub trait Transport: Send + Sync + 'static {
     fn send_from(&self, from: Option<IpAddr>, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
         let _ = from;
         self.send_to(to, datagram)
+    }
+
+    /// Returns true if this transport uses a network, and neither encrypts nor authenticates. A node
+    /// without keys then stays on loopback, unless it allows plaintext.
+    ///
+    /// The default returns false: the node uses this transport on any address.
+    fn is_plaintext(&self) -> bool {
+        false
     }
 
     /// Returns true if the first packet to each peer costs a handshake. Nodes then probe and gossip
@@ -428,6 +437,10 @@ impl<T: Transport> Transport for Arc<T> {
 
     fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {
         (**self).authenticated_names(peer)
+    }
+
+    fn is_plaintext(&self) -> bool {
+        (**self).is_plaintext()
     }
 
     fn needs_handshakes(&self) -> bool {

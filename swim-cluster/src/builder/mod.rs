@@ -68,7 +68,8 @@ pub(crate) struct Settings {
     pub(crate) patterns: Patterns,
     pub(crate) keys: Option<GivenKeys>,
     pub(crate) allows_plaintext: bool,
-    pub(crate) has_own_transport: bool,
+    /// False while that is unknown, as for a transport that is bound at the start.
+    pub(crate) has_plaintext_transport: bool,
     pub(crate) has_own_thread: bool,
     pub(crate) has_event_reader: bool,
     #[cfg(feature = "kv")]
@@ -78,10 +79,9 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// Returns whether the node must stay on loopback. A transport of the program may have its own
-    /// encryption, or be no network at all.
-    pub(crate) fn is_loopback_only(&self) -> bool {
-        self.keys.is_none() && !self.allows_plaintext && !self.has_own_transport
+    /// Returns whether the node must stay on loopback if its transport is plaintext.
+    pub(crate) fn lacks_key(&self) -> bool {
+        self.keys.is_none() && !self.allows_plaintext
     }
 }
 
@@ -149,7 +149,7 @@ impl Default for NodeBuilder {
             patterns: Patterns::Exact,
             keys: None,
             allows_plaintext: false,
-            has_own_transport: false,
+            has_plaintext_transport: true,
             has_own_thread: false,
             has_event_reader: false,
             #[cfg(feature = "kv")]
@@ -374,17 +374,21 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
 
     /// Sets whether a node without keys may use other addresses than loopback. Any host that
     /// reaches it can then join, read its data and send events. Default: false. This has no effect
-    /// on a node with keys, or with a [transport](Self::transport) of your own.
+    /// on a node with keys, or with a transport that is not [plaintext](Transport::is_plaintext).
     pub fn allow_plaintext(mut self, is_allowed: bool) -> Self {
         self.settings.allows_plaintext = is_allowed;
         self
     }
 
-    /// Replaces UDP and TCP by another transport, which is already bound. The node uses it on any
-    /// address, also without keys.
+    /// Replaces UDP and TCP by another transport, which is already bound. A node without keys stays
+    /// on loopback if the transport [is plaintext](Transport::is_plaintext), as `NetTransport` and
+    /// its wrappers are. It uses any other transport on any address.
     pub fn transport<U: Transport>(mut self, transport: U) -> NodeBuilder<U, C> {
         self.settings.bind = Bind::Given(transport.local_addr());
-        self.bind_transport(|_| async { Ok(transport) })
+        let is_plaintext = transport.is_plaintext();
+        let mut builder = self.bind_transport(|_| async { Ok(transport) });
+        builder.settings.has_plaintext_transport = is_plaintext;
+        builder
     }
 
     /// Replaces UDP and TCP by another transport, which is bound when the node starts. `bind` gets
@@ -397,7 +401,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         F: Future<Output = Result<U, BindError>> + Send + 'static,
     {
         self.settings.rebind = None;
-        self.settings.has_own_transport = true;
+        self.settings.has_plaintext_transport = false;
         self.settings.has_io = false;
         let transport = Box::new(|address| Box::pin(bind(address)) as _);
         NodeBuilder { settings: self.settings, transport, codec: self.codec }

@@ -25,6 +25,7 @@ pub(crate) type BoxStream = Box<dyn Duplex>;
 /// The methods of [`Transport`] that the core does not need, without `recv_from`.
 pub(crate) trait DynTransport: TransportInfo {
     fn local_addr(&self) -> SocketAddr;
+    fn is_plaintext(&self) -> bool;
     fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()>;
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>>;
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>>;
@@ -46,6 +47,10 @@ pub(crate) struct Erased<T>(pub(crate) T);
 impl<T: Transport> DynTransport for Erased<T> {
     fn local_addr(&self) -> SocketAddr {
         self.0.local_addr()
+    }
+
+    fn is_plaintext(&self) -> bool {
+        self.0.is_plaintext()
     }
 
     fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {

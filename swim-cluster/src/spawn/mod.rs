@@ -101,6 +101,8 @@ async fn start(
 
 struct Configured {
     has_default_name: bool,
+    lacks_key: bool,
+    /// Whether it is known before the bind that the node must stay on loopback.
     is_loopback_only: bool,
     keys: Option<Arc<Keyholder>>,
     #[cfg(feature = "kv")]
@@ -112,7 +114,8 @@ fn configure(
     settings: &mut Settings,
     make_codec: MakeCodec<Box<dyn Codec>>,
 ) -> Result<Configured, SpawnError> {
-    let is_loopback_only = settings.is_loopback_only();
+    let lacks_key = settings.lacks_key();
+    let is_loopback_only = lacks_key && settings.has_plaintext_transport;
     if is_loopback_only && let Bind::Given(address) = settings.bind {
         plaintext::check_bind(address)?;
     }
@@ -127,6 +130,7 @@ fn configure(
     }
     Ok(Configured {
         has_default_name,
+        lacks_key,
         is_loopback_only,
         keys: keyholder(config, settings.keys.take())?,
         #[cfg(feature = "kv")]
@@ -198,17 +202,18 @@ async fn bind(
     let mut choice = FirstChoice::new(&settings.bind, advertise, can_move, config);
     let bind = choice.bound(&settings.bind, &config.seeds, resolver).await?;
     if configured.is_loopback_only {
-        plaintext::check_bind(bind)?;
-        if choice.is_waiting() {
-            return Err(SpawnError::Plaintext);
-        }
-        // Seeds that come later must not take the node to a network.
-        (settings.rebind, resolver.is_loopback_only) = (None, true);
+        check_loopback(bind, &choice, config)?;
     }
     // A runtime without I/O panics.
     let sockets = catch_future(async { make_transport(bind).await }).await;
     let sockets = sockets.ok_or(SpawnError::NoRuntime)??;
     let local_addr = sockets.transport.local_addr();
+    // A transport of the program shows only now whether it is plaintext.
+    if configured.lacks_key && sockets.transport.is_plaintext() {
+        check_loopback(local_addr, &choice, config)?;
+        // Seeds that come later must not take the node to a network.
+        (settings.rebind, resolver.is_loopback_only) = (None, true);
+    }
     check_own_name(&*sockets.transport, &config.name)?;
     config.address = choice.advertised(local_addr, resolver).await?;
     if !choice.is_placeholder() {
@@ -223,6 +228,17 @@ async fn bind(
 
     let announcement = settings.discovery.start(local_addr, config.address, resolver)?;
     Ok(Bound { sockets, choice, announcement })
+}
+
+/// Checks that a node without keys has no way to a network from this address.
+fn check_loopback(
+    address: SocketAddr,
+    choice: &FirstChoice,
+    config: &Config,
+) -> Result<(), SpawnError> {
+    plaintext::check_bind(address)?;
+    config.stored.iter().try_for_each(plaintext::check_stored)?;
+    if choice.is_waiting() { Err(SpawnError::Plaintext) } else { Ok(()) }
 }
 
 /// Creates the core, and starts its driver.

@@ -192,6 +192,10 @@ impl<T: Transport> Transport for Faulty<T> {
         self.inner.authenticated_names(peer)
     }
 
+    fn is_plaintext(&self) -> bool {
+        self.inner.is_plaintext()
+    }
+
     fn needs_handshakes(&self) -> bool {
         self.inner.needs_handshakes()
     }

@@ -118,6 +118,12 @@ pub trait Hooks<T: Transport>: Send + Sync + 'static {
         inner.authenticated_names(peer)
     }
 
+    /// Replaces [`Transport::is_plaintext`]. Return false if these hooks encrypt. The default does
+    /// so if they [authenticate](Self::authenticated_names) peers.
+    fn is_plaintext(&self, inner: &T) -> bool {
+        inner.is_plaintext() && self.authenticated_names(inner, self.local_addr(inner)).is_none()
+    }
+
     /// Replaces [`Transport::needs_handshakes`].
     fn needs_handshakes(&self, inner: &T) -> bool {
         inner.needs_handshakes()

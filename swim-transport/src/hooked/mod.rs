@@ -169,6 +169,10 @@ where
         self.hooks.authenticated_names(&self.inner, peer)
     }
 
+    fn is_plaintext(&self) -> bool {
+        self.hooks.is_plaintext(&self.inner)
+    }
+
     fn needs_handshakes(&self) -> bool {
         self.hooks.needs_handshakes(&self.inner)
     }

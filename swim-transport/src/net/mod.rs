@@ -177,6 +177,10 @@ impl Transport for NetTransport {
         tcp.connect(to, &self.counters).await
     }
 
+    fn is_plaintext(&self) -> bool {
+        true
+    }
+
     fn reports_crashes(&self) -> bool {
         self.tcp.is_some()
     }

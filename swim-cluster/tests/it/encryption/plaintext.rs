@@ -1,10 +1,11 @@
 //! A node without keys stays on loopback. Each test has a network of its own.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use swim_cluster::{Node, NodeBuilder, SpawnError};
-use swim_transport::NetTransport;
+use swim_transport::{Hooked, Hooks, NetTransport};
 use tokio::time::sleep;
 
 use crate::support::{alive, namespace};
@@ -92,16 +93,43 @@ async fn later_seed_gets_nothing_and_moves_nothing() {
 }
 
 #[tokio::test]
-async fn supplied_transport_needs_no_opt_out() {
+async fn supplied_udp_transport_stays_on_loopback() {
     if !enter_network() {
         return;
     }
+    let udp = || NetTransport::bind(on_host()).unwrap();
     let bind = |address| async move { NetTransport::bind(address) };
-    let bound = node("a").transport(NetTransport::bind(on_host()).unwrap());
-    let a = bound.allow_plaintext(false).spawn().await.unwrap();
-    let b = node("b").bind(on_host()).join([a.local_addr().to_string()]);
-    let b = b.bind_host_transport(bind).spawn().await.unwrap();
-    alive(&b, 2).await;
+    assert!(matches!(node("a").transport(udp()).check(), Err(SpawnError::Plaintext)));
+    for spawned in [
+        node("a").transport(udp()).spawn().await,
+        node("a").transport(Hooked::new(Arc::new(udp()), ())).spawn().await,
+        node("a").bind(on_host()).bind_host_transport(bind).spawn().await,
+        // This one ignores the address on loopback that it gets.
+        node("a").bind_transport(async |_| NetTransport::bind(on_host())).spawn().await,
+    ] {
+        assert!(matches!(spawned, Err(SpawnError::Plaintext)), "{spawned:?}");
+    }
+    let seed = node("seed").transport(udp()).allow_plaintext(true).spawn().await.unwrap();
+    let local = node("local").bind((Ipv4Addr::LOCALHOST, 0).into()).bind_transport(bind);
+    let joined = local.spawn().await.unwrap().join(vec![seed.local_addr().to_string()]).await;
+    assert!(joined.unwrap_err().to_string().contains("restarted with a key"));
+}
+
+struct Encrypting;
+
+impl Hooks<NetTransport> for Encrypting {
+    fn is_plaintext(&self, _: &NetTransport) -> bool {
+        false
+    }
+}
+
+#[tokio::test]
+async fn hooks_that_encrypt_need_no_opt_out() {
+    if !enter_network() {
+        return;
+    }
+    let transport = Hooked::new(NetTransport::bind(on_host()).unwrap(), Encrypting);
+    assert!(node("a").transport(transport).spawn().await.is_ok());
 }
 
 #[cfg(feature = "seal")]
