@@ -185,8 +185,9 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
                 }
                 accepted = accept, if replaced.is_none() => match accepted {
                     Ok((stream, from)) => {
-                        let served = timeout(TIMEOUT, Arc::clone(&self).serve(stream, from));
-                        let task = handshakes.spawn(served);
+                        let is_proxied = inner.is_proxied(from);
+                        let served = Arc::clone(&self).serve(stream, from, is_proxied);
+                        let task = handshakes.spawn(timeout(TIMEOUT, served));
                         new.push_back(NewConnection { host: from.ip(), since: Instant::now(), task });
                     }
                     // The node pauses before it asks again, and so does this loop.
@@ -203,6 +204,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
         self: Arc<Self>,
         mut stream: S,
         from: SocketAddr,
+        is_proxied: bool,
     ) -> io::Result<Option<QuicStream<S>>> {
         let first = stream.read_u8().await?;
         let whole = |stream, usage| QuicStream(Kind::Plain { stream, unread: Some(first), usage });
@@ -227,7 +229,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
         let mut stream = TlsAcceptor::from(Arc::new(settings)).accept(stream).await?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let Ok(peer) = identity.verify_chain(chain, Usage::Client) else { return Ok(None) };
-        let is_direct = self.is_direct(&identity, &peer.names, from.ip());
+        let is_direct = !is_proxied && self.is_direct(&identity, &peer.names, from.ip());
         self.watches.lock().indirect_source = (!is_direct).then_some(from.ip());
         if !is_direct {
             return Ok(None);

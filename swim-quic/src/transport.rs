@@ -310,6 +310,10 @@ impl<T: Transport> Transport for QuicTransport<T> {
         }
     }
 
+    fn is_proxied(&self, peer: SocketAddr) -> bool {
+        self.inner.is_proxied(peer)
+    }
+
     fn restrict_watches(&self, members_at: MembersAt) {
         self.tcp_port.restrict_watches(members_at);
     }

@@ -274,6 +274,16 @@ pub trait Transport: Send + Sync + 'static {
         false
     }
 
+    /// Returns true if the stream that [`accept`](Self::accept) has just returned with this address
+    /// has passed a proxy, although it has the IP of the peer. Nodes grant no watch on such a
+    /// stream, because a restart of the proxy would look like a crash. A NAT is no proxy.
+    ///
+    /// The default returns false: only another source IP shows a proxy.
+    fn is_proxied(&self, peer: SocketAddr) -> bool {
+        let _ = peer;
+        false
+    }
+
     /// Returns the state of the port at which members watch this node. A transport has one if its
     /// own streams cannot [report crashes](Self::reports_crashes), as with QUIC. Nodes ask at their
     /// start, and then use [`open_watch`](Self::open_watch) if the port is open.
@@ -376,7 +386,7 @@ pub enum WatchPort {
     Unwatched,
     /// The port is not open, for this reason.
     Closed(String),
-    /// Nobody watches. The last request came from this IP, which its sender does not advertise.
+    /// Nobody watches. The last request came from this IP, and has passed a proxy or NAT.
     Indirect(IpAddr),
 }
 
@@ -453,6 +463,10 @@ impl<T: Transport> Transport for Arc<T> {
 
     fn reports_crashes(&self) -> bool {
         (**self).reports_crashes()
+    }
+
+    fn is_proxied(&self, peer: SocketAddr) -> bool {
+        (**self).is_proxied(peer)
     }
 
     fn watch_port(&self) -> Option<WatchPort> {

@@ -18,8 +18,7 @@ pub enum WatchState {
     Off,
     /// The transport needs a port for watches, which is not open for this reason.
     PortClosed(String),
-    /// The node grants no watch, because the requests come from this IP, which their sender does
-    /// not advertise.
+    /// The node grants no watch, because the requests from this IP have passed a proxy or NAT.
     Indirect(IpAddr),
 }
 
@@ -55,8 +54,7 @@ impl fmt::Display for WatchState {
             Self::Indirect(source) => {
                 return write!(
                     f,
-                    "no watch is direct: members connect from {source}, which they do not \
-                     advertise, as through a proxy or NAT"
+                    "no watch is direct: members connect from {source} through a proxy or NAT"
                 );
             }
         })

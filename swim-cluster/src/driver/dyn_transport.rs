@@ -134,6 +134,10 @@ impl<T: Transport> TransportInfo for Erased<T> {
         self.0.matches_name(proved, name)
     }
 
+    fn is_proxied(&self, peer: SocketAddr) -> bool {
+        self.0.is_proxied(peer)
+    }
+
     fn reports_crashes(&self) -> bool {
         self.0.reports_crashes()
     }

@@ -41,6 +41,11 @@ pub trait TransportInfo: Send + Sync + 'static {
         true
     }
 
+    /// Returns true if the inbound stream from this address has passed a proxy that keeps its IP.
+    fn is_proxied(&self, _peer: SocketAddr) -> bool {
+        false
+    }
+
     /// Returns true if members have a port for watches beside their streams. The node then asks for
     /// streams [to that port](OutboundStream::is_to_watch_port).
     fn has_watch_port(&self) -> bool {

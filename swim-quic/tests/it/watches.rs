@@ -173,6 +173,27 @@ impl<T: Transport> Hooks<T> for Proxy {
     }
 }
 
+/// All inbound streams keep their source, and show a proxy.
+struct Transparent;
+
+impl<T: Transport> Hooks<T> for Transparent {
+    fn is_proxied(&self, _: &T, _: SocketAddr) -> bool {
+        true
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn proxy_that_keeps_the_source_gets_no_watch() {
+    let (network, authority) = (Network::new(), Authority::new());
+    let _others = cluster(&network, &authority, &[Mode::Require]).await;
+    let inner = Hooked::new(network.bind(addr(2)).unwrap(), Transparent);
+    let transport = QuicTransport::over(inner, authority.identity("n2"), Mode::Require);
+    let proxied = Node::builder().name("n2").transport(transport).join([addr(1).to_string()]);
+    let proxied = proxied.spawn().await.unwrap();
+    sleep(15 * SECOND).await;
+    assert_eq!(proxied.info().await.unwrap().watch, WatchState::Indirect(addr(1).ip()));
+}
+
 #[tokio::test(start_paused = true)]
 async fn certificate_gets_no_watch_through_a_proxy() {
     let (network, authority) = (Network::new(), Authority::new());

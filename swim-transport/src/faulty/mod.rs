@@ -204,6 +204,10 @@ impl<T: Transport> Transport for Faulty<T> {
         self.inner.matches_name(proved, name)
     }
 
+    fn is_proxied(&self, peer: SocketAddr) -> bool {
+        self.inner.is_proxied(peer)
+    }
+
     fn reports_crashes(&self) -> bool {
         self.inner.reports_crashes()
     }

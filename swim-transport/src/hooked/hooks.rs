@@ -139,6 +139,11 @@ pub trait Hooks<T: Transport>: Send + Sync + 'static {
         inner.reports_crashes()
     }
 
+    /// Replaces [`Transport::is_proxied`].
+    fn is_proxied(&self, inner: &T, peer: SocketAddr) -> bool {
+        inner.is_proxied(peer)
+    }
+
     /// Replaces [`Transport::watch_port`].
     fn watch_port(&self, inner: &T) -> Option<WatchPort> {
         inner.watch_port()

@@ -181,6 +181,10 @@ where
         self.hooks.matches_name(&self.inner, proved, name)
     }
 
+    fn is_proxied(&self, peer: SocketAddr) -> bool {
+        self.hooks.is_proxied(&self.inner, peer)
+    }
+
     fn reports_crashes(&self) -> bool {
         self.hooks.reports_crashes(&self.inner)
     }

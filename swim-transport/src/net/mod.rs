@@ -2,6 +2,7 @@
 
 mod dual_stack;
 mod polled_socket;
+mod proxied;
 mod tcp;
 mod udp;
 #[cfg(feature = "_wildcard")]
@@ -179,6 +180,10 @@ impl Transport for NetTransport {
 
     fn is_plaintext(&self) -> bool {
         true
+    }
+
+    fn is_proxied(&self, peer: SocketAddr) -> bool {
+        self.tcp.as_ref().is_some_and(|tcp| tcp.proxied.contains(peer))
     }
 
     fn reports_crashes(&self) -> bool {

@@ -8,6 +8,7 @@ use socket2::{Domain, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::dual_stack::{canonical, enable_dual_stack};
+use super::proxied::Proxied;
 use crate::net_stats::Counters;
 use crate::shortage::Shortage;
 use crate::socket_errors;
@@ -29,6 +30,7 @@ const MAX_SEGMENT: u32 = 1_220;
 #[derive(Debug)]
 pub(crate) struct Tcp {
     listener: TcpListener,
+    pub(super) proxied: Proxied,
 }
 
 impl Tcp {
@@ -42,7 +44,7 @@ impl Tcp {
         socket.set_reuse_address(true)?;
         socket.bind(&addr.into())?;
         socket.listen(BACKLOG)?;
-        Ok(Self { listener: TcpListener::from_std(socket.into())? })
+        Ok(Self { listener: TcpListener::from_std(socket.into())?, proxied: Proxied::default() })
     }
 
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -96,7 +98,9 @@ impl Tcp {
                 Ok((stream, from)) => {
                     without_delay(&stream);
                     counters.accepted();
-                    return Ok((stream, canonical(from)));
+                    let from = canonical(from);
+                    self.proxied.note(&stream, from);
+                    return Ok((stream, from));
                 }
                 Err(error) if socket_errors::listener_is_broken(&error) => return Err(error),
                 Err(error) => {
