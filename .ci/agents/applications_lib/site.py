@@ -17,6 +17,7 @@ from typing import Any
 from lab import Failure, Lab, http_client
 
 TOKEN = "the-token-of-the-applications"
+OPERATOR_TOKEN = "the-token-of-the-operator"
 AGENT = "127.0.0.1:8501"
 
 
@@ -37,7 +38,7 @@ class Site(ThreadingHTTPServer):
         flags += [f"--http-service-token-file={lab.secret_file('service.token', TOKEN)}"]
         self.token = TOKEN
         self.agent = lab.agent("swim", *flags)
-        self.agent.token_file = lab.secret_file("full.token", "the-token-of-the-operator")
+        self.agent.token_file = lab.secret_file("full.token", OPERATOR_TOKEN)
         self.agent.start(until="ready")
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -51,9 +52,9 @@ class Site(ThreadingHTTPServer):
         self.agent.swim("reload")
         self.token = tokens[0]
 
-    def get(self, path: str) -> Any:
+    def get(self, path: str, token: str | None = None) -> Any:
         """Asks the agent without the proxy."""
-        headers = {"X-Consul-Token": self.token}
+        headers = {"X-Consul-Token": token or self.token}
         return http_client.request(AGENT, f"/v1/{path}", headers=headers).json()
 
     def passing(self, service: str) -> list[Any]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 from typing import Any
 
-from applications_lib.site import TOKEN, Site
+from applications_lib.site import OPERATOR_TOKEN, TOKEN, Site
 from lab import http_client, wait
 
 ADDRESS = "127.0.0.1:8200"
@@ -34,7 +34,8 @@ def put(path: str, **body: object) -> Any:
 
 def try_vault(site: Site) -> None:
     def is_sealed() -> bool:
-        checks = site.get("agent/checks").values()
+        # Only a client with all rights gets the output.
+        checks = site.get("agent/checks", OPERATOR_TOKEN).values()
         return [(it["Status"], it["Output"]) for it in checks] == [("critical", "Vault Sealed")]
 
     (site.lab.folder / "vault.hcl").write_text(CONFIGURATION)

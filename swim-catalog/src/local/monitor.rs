@@ -9,7 +9,7 @@ use swim_util::right::User;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::local::checks::{Capacity, LastRun, Plan, Runner, Verdict};
+use crate::local::checks::{Capacity, LastRun, Plan, ReportText, Runner, Verdict};
 use crate::local::storage::Report;
 use crate::status::Status;
 
@@ -170,7 +170,7 @@ impl Monitor {
     }
 
     fn borrowing(plan: Plan, status: Status) -> Arc<Self> {
-        let verdict = Verdict { status, output: "no result since the edit".into(), streak: 0 };
+        let verdict = Verdict::new(status, "no result since the edit");
         let mut health = Health::new(verdict, plan.ttl().unwrap_or_default(), true);
         if status == Status::Critical || status.is_healthy() && plan.ttl().is_some() {
             health.renew_report(plan.ttl());
@@ -198,7 +198,7 @@ impl Monitor {
 
     /// Returns a critical copy that does not run. It keeps the last report for the next start.
     pub(crate) fn stopped(&self, why: &str) -> Arc<Self> {
-        let verdict = Verdict { status: Status::Critical, output: why.into(), streak: 0 };
+        let verdict = Verdict::new(Status::Critical, why);
         let health = Mutex::new(Health { verdict, ..lock(&self.health).clone() });
         Arc::new(Self { plan: Arc::clone(&self.plan), health, running: OnceLock::new() })
     }
@@ -295,19 +295,27 @@ impl Monitor {
     }
 
     /// Counts a report to a TTL check, and returns it with the status after the thresholds.
-    pub(crate) fn report(&self, user: User, status: Status, output: &str) -> Option<Report> {
+    pub(crate) fn report(
+        &self,
+        user: User,
+        status: Status,
+        text: ReportText<'_>,
+    ) -> Option<Report> {
         debug_assert!(self.plan.ttl().is_some(), "only a TTL check gets reports");
         // The report to a stopped check would never expire.
         self.running.get()?;
         if user.can_own_checks() {
             lock(&self.health).owner.get_or_insert(user);
         }
-        self.record(status, output);
+        match text {
+            ReportText::Note(note) => self.record(status, note, false),
+            ReportText::ScriptOutput(output) => self.record(status, output, true),
+        }
         Some(lock(&self.health).renew_report(self.plan.ttl()).clone())
     }
 
     /// Counts a result. For a TTL check, the time begins anew.
-    fn record(&self, status: Status, output: &str) {
+    fn record(&self, status: Status, output: &str, is_of_script: bool) {
         let mut health = lock(&self.health);
         if health.verdict.status != Status::Critical {
             health.critical_since = Instant::now();
@@ -323,6 +331,7 @@ impl Monitor {
         health.deadline = Instant::now() + self.plan.ttl().unwrap_or_default();
         health.last_result = Some(status);
         let has_changed = health.verdict.record(&self.plan.timing, status, output);
+        health.verdict.is_of_script = is_of_script;
         let Verdict { status, streak, .. } = health.verdict;
         let is_stored =
             health.report.as_ref().is_some_and(|it| it.status == status && it.streak == streak);
@@ -355,7 +364,7 @@ async fn probe(monitor: Weak<Monitor>, mut runner: Runner) {
         if runner.is_delayed() {
             monitor.postpone_removal();
         }
-        monitor.record(status, &output);
+        monitor.record(status, &output, false);
         if monitor.needs_repeat() && lock(&monitor.health).hurried_until > Instant::now() {
             runner.repeat_soon();
         }
@@ -374,7 +383,7 @@ async fn expire(monitor: Weak<Monitor>, ttl: Duration) {
             && let Some(monitor) = monitor.upgrade()
         {
             monitor.release();
-            monitor.record(Status::Critical, &format!("no report for {ttl:?}"));
+            monitor.record(Status::Critical, &format!("no report for {ttl:?}"), false);
         }
     }
 }
@@ -387,6 +396,7 @@ mod tests {
     use crate::check::Check;
     use crate::status::Status::{Critical, Passing, Warning};
 
+    const NO_NOTE: ReportText<'_> = ReportText::Note("");
     const TTL: Duration = Duration::from_secs(10);
     const FIRST: User = User::Other(1);
     const OUTSIDE: User = User::Unknown(Obstacle::Outside);
@@ -407,10 +417,10 @@ mod tests {
     async fn only_the_owner_reports_and_ends_problems() {
         let monitor = started(&Check::ttl(TTL));
         for user in [User::Trusted, UNKNOWN, FIRST, SECOND] {
-            monitor.report(user, Passing, "");
+            monitor.report(user, Passing, NO_NOTE);
         }
         for (status, may_renew) in [(Passing, true), (Warning, false), (Critical, false)] {
-            monitor.report(FIRST, status, "");
+            monitor.report(FIRST, status, NO_NOTE);
             for user in [FIRST, User::Trusted] {
                 assert_eq!(open_statuses(&monitor, user), [true; 3], "{status}");
             }
@@ -423,7 +433,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn user_outside_the_namespace_owns_its_check() {
         let monitor = started(&Check::ttl(TTL));
-        monitor.report(OUTSIDE, Critical, "");
+        monitor.report(OUTSIDE, Critical, NO_NOTE);
         assert_eq!(open_statuses(&monitor, OUTSIDE), [true; 3]);
         assert_eq!(open_statuses(&monitor, FIRST), [false; 3]);
     }
@@ -433,18 +443,18 @@ mod tests {
         let mut check = Check::ttl(TTL);
         check.failures = Some(2);
         let monitor = started(&check);
-        monitor.report(FIRST, Passing, "");
-        monitor.report(FIRST, Critical, "");
+        monitor.report(FIRST, Passing, NO_NOTE);
+        monitor.report(FIRST, Critical, NO_NOTE);
         assert_eq!((monitor.status(), monitor.is_open_to(SECOND, Passing)), (Passing, false));
     }
 
     #[tokio::test(start_paused = true)]
     async fn ownership_ends_with_the_ttl() {
         let monitor = started(&Check::ttl(TTL));
-        monitor.report(FIRST, Critical, "");
+        monitor.report(FIRST, Critical, NO_NOTE);
         sleep(TTL + STANDSTILL).await;
         assert_eq!(open_statuses(&monitor, SECOND), [true; 3]);
-        monitor.report(SECOND, Passing, "");
+        monitor.report(SECOND, Passing, NO_NOTE);
         assert_eq!(open_statuses(&monitor, FIRST), [true, false, false]);
     }
 }

@@ -35,8 +35,8 @@ pub(super) fn reports_for(service: &Service, reports: &Reports) -> Vec<(Plan, Op
             Some(own) if plan.ttl().is_some() => moved_failure.clone().or(Some(own)),
             Some(own) => Some(own),
             None if reports.is_incomplete() && starts_healthy => {
-                let output = "the status from before the restart is lost".into();
-                let verdict = Verdict { status: Status::Critical, output, streak: 0 };
+                let verdict =
+                    Verdict::new(Status::Critical, "the status from before the restart is lost");
                 Some(Report::new(verdict, plan.ttl()))
             }
             None => failure.clone(),

@@ -1,11 +1,13 @@
 //! The requests and fields on which Nomad, Ansible, consulrs and public definitions depend.
 
 use serde_json::{Value, json};
-use swim_catalog::Check;
+use swim_catalog::{Catalog, Check, Status};
+use swim_cluster::swim_transport::Network;
 
 use crate::checks::{head, result, scripted};
 use crate::consul_clients::{Client, REGISTER};
-use crate::support::alone;
+use crate::storage::{directory, start};
+use crate::support::{alone, node, until};
 
 async fn converted(mut check: Value) -> Check {
     let catalog = alone().await;
@@ -27,6 +29,45 @@ async fn fields_without_effect_read_back_as_registered() {
         client.put("agent/check/register", check).await;
         let read = &client.get("agent/services").await["web"];
         assert_eq!((&read["EnableTagOverride"], &read["Weights"]), (&json!(overrides), &weights));
+    }
+}
+
+/// Waits until `db` is published with this status, and returns its reason.
+async fn reason(catalog: &Catalog, status: Status) -> String {
+    let found = || catalog.infos(None).into_iter().find(|it| it.status == status);
+    until(|| found().is_some()).await;
+    found().unwrap().reason.unwrap_or_default()
+}
+
+async fn fail_with_output(client: &Client) {
+    client.put(REGISTER, json!({"Name": "db", "Port": 1, "Check": {"TTL": "1h"}})).await;
+    let report = json!({"Status": "critical", "Output": "secret"});
+    client.put("agent/check/update/service:db", report).await;
+}
+
+#[tokio::test]
+async fn reported_output_stays_local_across_a_restart() {
+    let directory = directory("script-output");
+    let first = start(&directory).await;
+    fail_with_output(&Client::new(&first)).await;
+    first.save().await.unwrap();
+    assert_eq!(first.checks("db")[0].output, "secret");
+    drop(first);
+
+    let next = start(&directory).await;
+    assert_eq!(reason(&next, Status::Critical).await, "ttl: critical");
+    assert_eq!(next.checks("db")[0].output, "secret");
+    Client::new(&next).put("agent/check/warn/service:db?note=slow", Value::Null).await;
+    assert_eq!(reason(&next, Status::Warning).await, "ttl: slow");
+}
+
+#[tokio::test(start_paused = true)]
+async fn reported_output_is_published_only_on_request() {
+    let node = node(&Network::new(), 1, "n1").await;
+    let sharing = Catalog::start_with_shared_output(&node, None, &[]).await;
+    for (catalog, expected) in [(alone().await, "ttl: critical"), (sharing, "ttl: secret")] {
+        fail_with_output(&Client::new(&catalog)).await;
+        assert_eq!(reason(&catalog, Status::Critical).await, expected);
     }
 }
 

@@ -90,15 +90,31 @@ pub(crate) struct Verdict {
     pub(crate) output: Arc<str>,
     /// Results in a row that contradict the status.
     pub(crate) streak: u8,
+    /// Whether a client has reported the output as that of its script.
+    pub(crate) is_of_script: bool,
+}
+
+/// The text of a report to a TTL check.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum ReportText<'a> {
+    /// Words that were written for the operators of all members.
+    Note(&'a str),
+    /// All that a script has printed. It may have secrets, like the output of a command.
+    ScriptOutput(&'a str),
 }
 
 impl Default for Verdict {
     fn default() -> Self {
-        Self { status: Status::Starting, output: Arc::default(), streak: 0 }
+        Self { status: Status::Starting, output: Arc::default(), streak: 0, is_of_script: false }
     }
 }
 
 impl Verdict {
+    /// Creates a verdict in the agent's own words.
+    pub(crate) fn new(status: Status, output: &str) -> Self {
+        Self { status, output: output.into(), ..Self::default() }
+    }
+
     /// Counts a result. Returns true if the status has changed.
     pub(crate) fn record(&mut self, timing: &Timing, status: Status, output: &str) -> bool {
         let needed = match (self.status.is_healthy(), status.is_healthy()) {
