@@ -44,6 +44,7 @@ pub mod consul;
 mod deploy_order;
 mod deploy_record;
 pub mod dns;
+mod echo;
 mod error;
 mod instance;
 mod labels;

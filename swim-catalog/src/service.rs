@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::check::Check;
+use crate::echo::Echo;
 use crate::error::CatalogError;
 use crate::priority;
 use crate::tagged_address::TaggedAddress;
@@ -58,6 +59,7 @@ pub struct Service {
     pub tagged_addresses: BTreeMap<String, TaggedAddress>,
     /// Without this, the port 0 is a mistake, such as that of a listener that is not bound yet.
     pub(crate) may_lack_port: bool,
+    pub(crate) echo: Echo,
 }
 
 /// A service of this member.
@@ -252,6 +254,7 @@ impl Service {
             checks: Vec::new(),
             tagged_addresses: BTreeMap::new(),
             may_lack_port: port.is_none(),
+            echo: Echo::default(),
         }
     }
 

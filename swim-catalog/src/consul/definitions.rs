@@ -9,7 +9,6 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
 
-use super::echoes::Echo;
 use super::fields::Fields;
 use super::refusal::Refusal;
 use crate::check::Check;
@@ -26,7 +25,7 @@ const TOO_MANY_REQUESTS: u16 = 429;
 
 /// Reads the body of `agent/service/register`. Each check gets an ID, which it keeps when other
 /// checks are added or removed.
-pub(super) fn service(mut fields: Fields) -> Result<(Service, Echo), Refusal> {
+pub(super) fn service(mut fields: Fields) -> Result<Service, Refusal> {
     let name = required(&mut fields, "Name")?;
     let mut service = match fields.number("Port", "a number from 0 to 65535")? {
         Some(port) => Service::new(name, port),
@@ -42,11 +41,11 @@ pub(super) fn service(mut fields: Fields) -> Result<(Service, Echo), Refusal> {
         fields.take("Meta", "an object with texts")?;
     service.metadata =
         metadata.into_iter().flatten().map(|(key, it)| (key, it.unwrap_or_default())).collect();
-    let mut echo = Echo { tag_override: fields.flag("EnableTagOverride")?, warning_weight: None };
+    service.echo.tag_override = fields.flag("EnableTagOverride")?;
     if let Some(mut weights) = fields.object("Weights")? {
         service.weight = weights.number("Passing", "a weight from 1 to 65535")?.unwrap_or(1);
         let warning = weights.number("Warning", "a weight from 0 to 65535")?.unwrap_or(0);
-        echo.warning_weight = (warning != service.weight).then_some(warning);
+        service.echo.warning_weight = (warning != service.weight).then_some(warning);
         weights.finish("Weights")?;
     }
     service.checks = checks(&mut fields, service.id())?;
@@ -65,7 +64,7 @@ pub(super) fn service(mut fields: Fields) -> Result<(Service, Echo), Refusal> {
     }
     fields.ignore(&["Locality"]);
     fields.finish("a service")?;
-    Ok((service, echo))
+    Ok(service)
 }
 
 /// Reads the body of `agent/check/register`. Returns the ID of the service, and the check.

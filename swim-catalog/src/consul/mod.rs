@@ -10,7 +10,6 @@ mod catalog;
 mod check_filters;
 mod definitions;
 mod duration;
-mod echoes;
 mod fields;
 mod filter;
 mod health;

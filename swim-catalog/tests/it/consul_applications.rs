@@ -32,6 +32,18 @@ async fn fields_without_effect_read_back_as_registered() {
     }
 }
 
+#[tokio::test]
+async fn fields_without_effect_survive_a_restart() {
+    let (directory, weights) = (directory("echoes"), json!({"Passing": 5, "Warning": 2}));
+    let service = json!({
+        "Name": "web", "Address": "Web.test", "EnableTagOverride": true, "Weights": weights,
+        "Check": {"TTL": "90.5s", "DeregisterCriticalServiceAfter": "1h"},
+    });
+    Client::new(&start(&directory).await).put(REGISTER, service).await;
+    let read = &Client::new(&start(&directory).await).get("agent/services").await["web"];
+    assert_eq!((&read["EnableTagOverride"], &read["Weights"]), (&json!(true), &weights));
+}
+
 /// Waits until `db` is published with this status, and returns its reason.
 async fn reason(catalog: &Catalog, status: Status) -> String {
     let found = || catalog.infos(None).into_iter().find(|it| it.status == status);
