@@ -36,6 +36,7 @@ use crate::error::CertificateProblem;
 /// | keeps a connection to each peer | [`needs_handshakes`](Self::needs_handshakes), [`may_connect`](Self::may_connect), [`disconnect`](Self::disconnect) | all pairs of members connect |
 /// | authenticates peers | [`authenticated_names`](Self::authenticated_names), [`has_validated`](Self::has_validated) | a member can use any name |
 /// | has `authenticated_names` | [`sign`](Self::sign), [`verify`](Self::verify) | members drop all keys and events |
+/// | sends unprotected bytes over a network | [`is_plaintext`](Self::is_plaintext) | a node without keys accepts any host |
 /// | receives at several IPs | [`recv_with_destination`](Self::recv_with_destination) | QUIC over it may answer from the wrong IP |
 /// | has counters or a certificate | [`net_stats`](Self::net_stats), [`certificate_expiry`](Self::certificate_expiry) | the metrics lack them |
 ///
@@ -172,6 +173,14 @@ pub trait Transport: Send + Sync + 'static {
         self.send_to(to, datagram)
     }
 
+    /// Returns true if this transport uses a network, and neither encrypts nor authenticates. A node
+    /// without keys then stays on loopback, unless it allows plaintext.
+    ///
+    /// The default returns false: the node uses this transport on any address.
+    fn is_plaintext(&self) -> bool {
+        false
+    }
+
     /// Returns true if the first packet to each peer costs a handshake. Nodes then probe and gossip
     /// mostly among about log n members. They ask once, at their start.
     ///
@@ -262,6 +271,16 @@ pub trait Transport: Send + Sync + 'static {
     /// The default returns false. A crashed member then looks like a paused one, and is reported
     /// after the tolerated pause.
     fn reports_crashes(&self) -> bool {
+        false
+    }
+
+    /// Returns true if the stream that [`accept`](Self::accept) has just returned with this address
+    /// has passed a proxy, although it has the IP of the peer. Nodes grant no watch on such a
+    /// stream, because a restart of the proxy would look like a crash. A NAT is no proxy.
+    ///
+    /// The default returns false: only another source IP shows a proxy.
+    fn is_proxied(&self, peer: SocketAddr) -> bool {
+        let _ = peer;
         false
     }
 
@@ -367,7 +386,7 @@ pub enum WatchPort {
     Unwatched,
     /// The port is not open, for this reason.
     Closed(String),
-    /// Nobody watches. The last request came from this IP, which its sender does not advertise.
+    /// Nobody watches. The last request came from this IP, and has passed a proxy or NAT.
     Indirect(IpAddr),
 }
 
@@ -430,6 +449,10 @@ impl<T: Transport> Transport for Arc<T> {
         (**self).authenticated_names(peer)
     }
 
+    fn is_plaintext(&self) -> bool {
+        (**self).is_plaintext()
+    }
+
     fn needs_handshakes(&self) -> bool {
         (**self).needs_handshakes()
     }
@@ -440,6 +463,10 @@ impl<T: Transport> Transport for Arc<T> {
 
     fn reports_crashes(&self) -> bool {
         (**self).reports_crashes()
+    }
+
+    fn is_proxied(&self, peer: SocketAddr) -> bool {
+        (**self).is_proxied(peer)
     }
 
     fn watch_port(&self) -> Option<WatchPort> {

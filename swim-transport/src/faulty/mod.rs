@@ -192,12 +192,20 @@ impl<T: Transport> Transport for Faulty<T> {
         self.inner.authenticated_names(peer)
     }
 
+    fn is_plaintext(&self) -> bool {
+        self.inner.is_plaintext()
+    }
+
     fn needs_handshakes(&self) -> bool {
         self.inner.needs_handshakes()
     }
 
     fn matches_name(&self, proved: &str, name: &str) -> bool {
         self.inner.matches_name(proved, name)
+    }
+
+    fn is_proxied(&self, peer: SocketAddr) -> bool {
+        self.inner.is_proxied(peer)
     }
 
     fn reports_crashes(&self) -> bool {

@@ -169,12 +169,20 @@ where
         self.hooks.authenticated_names(&self.inner, peer)
     }
 
+    fn is_plaintext(&self) -> bool {
+        self.hooks.is_plaintext(&self.inner)
+    }
+
     fn needs_handshakes(&self) -> bool {
         self.hooks.needs_handshakes(&self.inner)
     }
 
     fn matches_name(&self, proved: &str, name: &str) -> bool {
         self.hooks.matches_name(&self.inner, proved, name)
+    }
+
+    fn is_proxied(&self, peer: SocketAddr) -> bool {
+        self.hooks.is_proxied(&self.inner, peer)
     }
 
     fn reports_crashes(&self) -> bool {

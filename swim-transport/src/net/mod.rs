@@ -2,6 +2,7 @@
 
 mod dual_stack;
 mod polled_socket;
+mod proxied;
 mod tcp;
 mod udp;
 #[cfg(feature = "_wildcard")]
@@ -175,6 +176,14 @@ impl Transport for NetTransport {
             return Err(io::Error::new(io::ErrorKind::Unsupported, text));
         };
         tcp.connect(to, &self.counters).await
+    }
+
+    fn is_plaintext(&self) -> bool {
+        true
+    }
+
+    fn is_proxied(&self, peer: SocketAddr) -> bool {
+        self.tcp.as_ref().is_some_and(|tcp| tcp.proxied.contains(peer))
     }
 
     fn reports_crashes(&self) -> bool {
