@@ -1,7 +1,8 @@
 //! Decides how long a rotation waits for a member that has left, because its host may be rebooting.
 //!
 //! Only leaves from before the installation of the key count. So a rotation waits for at most
-//! [`REBOOT_TIME`], even in a cluster that scales down all day.
+//! `tombstone_retention`, even in a cluster that scales down all day. Another member at the same
+//! address ends no wait, because a rebooting host may get a new address.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -9,8 +10,8 @@ use std::time::Duration;
 use swim_wire::seal::{KeyId, Keyring};
 use tokio::time::Instant;
 
-/// Time after its leave in which a member may return from a reboot.
-const REBOOT_TIME: Duration = Duration::from_secs(5 * 60);
+/// Longest wait. A node names the members that have left only for this time.
+const MAX_WAIT: Duration = Duration::from_secs(3_600);
 
 /// The time at which this node got each of its keys. That is its start for the first ones.
 #[derive(Debug, Default)]
@@ -36,12 +37,18 @@ impl InstallTimes {
     }
 }
 
-/// Returns why a step must wait for a member that left `leave_age` ago, if it must.
-pub(crate) fn reason_to_wait(leave_age: Duration, key_age: Duration) -> Option<String> {
-    if leave_age < key_age || leave_age >= REBOOT_TIME {
+/// Returns why a step must wait for a member that left `leave_age` ago, if it must. The wait
+/// ends with the `retention` of the member's tombstone.
+pub(crate) fn reason_to_wait(
+    leave_age: Duration,
+    key_age: Duration,
+    retention: Duration,
+) -> Option<String> {
+    let wait = retention.min(MAX_WAIT);
+    if leave_age < key_age || leave_age >= wait {
         return None;
     }
-    let rest = (REBOOT_TIME - leave_age).as_secs() + 1;
+    let rest = (wait - leave_age).as_secs() + 1;
     Some(format!("left, and may be rebooting: wait up to {}m {}s", rest / 60, rest % 60))
 }
 
@@ -51,8 +58,8 @@ mod tests {
 
     #[test]
     fn only_recent_leave_before_the_key_counts() {
-        let reason =
-            |leave, key| reason_to_wait(Duration::from_millis(leave), Duration::from_millis(key));
+        let millis = Duration::from_millis;
+        let reason = |leave, key| reason_to_wait(millis(leave), millis(key), millis(300_000));
         assert!(reason(10_500, 0).unwrap().ends_with("wait up to 4m 50s"));
         assert!(reason(299_999, 299_999).unwrap().ends_with("wait up to 0m 1s"));
         assert_eq!([reason(10_000, 10_001), reason(300_000, 0)], [None, None]);

@@ -55,8 +55,8 @@ impl Node {
     /// # Errors
     /// As [`keys`](Self::keys). Also if this node does not have the key. Without `force`, also if
     /// any member has not confirmed that it has the key. Dead members count too, because they may
-    /// come back. So does a member that left before the key was first installed, for five minutes
-    /// after its leave.
+    /// come back. So does a member that left before the key was first installed, until
+    /// [`tombstone_retention`](crate::Options::tombstone_retention) after its leave, or an hour.
     pub async fn use_key(&self, id: KeyId, force: bool) -> Result<KeyReport, KeysError> {
         self.holder()?.check(|ring| ring.use_key(id))?;
         if !force {
@@ -131,8 +131,10 @@ impl Node {
     async fn rebooting(&self, id: KeyId) -> Result<Vec<(String, String)>, KeysError> {
         let key_age = lock(&self.holder()?.install_times).age(id);
         let members = self.call(move |core, now| {
+            let retention = core.tombstone_retention();
             let with_reason = |name: &str| {
-                Some((name.to_owned(), reason_to_wait(now - core.left_at(name)?, key_age)?))
+                let leave_age = now - core.left_at(name)?;
+                Some((name.to_owned(), reason_to_wait(leave_age, key_age, retention)?))
             };
             core.recently_left().filter_map(with_reason).collect()
         });

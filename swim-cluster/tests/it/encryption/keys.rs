@@ -132,7 +132,12 @@ async fn reaped_member_still_blocks_rotation() {
 #[tokio::test(start_paused = true)]
 async fn rotation_waits_for_a_rebooting_member() {
     let (network, old, new) = (Network::new(), new_key(), new_key());
-    let agents = encrypted_cluster(&network, &Keyring::new(old.clone()), 4).await;
+    let ring = Keyring::new(old.clone());
+    let agents = cluster_of(1..=4, |number| {
+        let options = options(number.into()).with_tombstone_retention(Duration::from_secs(300));
+        builder(&network, number).options(options).seal(changeable(&ring), Mode::Require)
+    });
+    let agents = agents.await;
     let leave = async |at: usize| {
         agents[at].leave().await.unwrap();
         state(&agents[0], agents[at].name(), MemberState::Left).await;
@@ -157,22 +162,42 @@ async fn rotation_waits_for_a_rebooting_member() {
 
 #[tokio::test(start_paused = true)]
 async fn forced_leave_ends_the_wait_for_reboots() {
-    // The tombstone of the member ends within the longer pause.
-    for (pause, prune) in [(1, false), (1, true), (200, false), (200, true)] {
+    for prune in [false, true] {
         let (network, ring, new) = (Network::new(), Keyring::new(new_key()), new_key());
-        let agents = cluster_of(1..=2, |number| {
-            let mut options = options(number.into());
-            options.tombstone_retention = 60_000;
-            builder(&network, number).options(options).seal(changeable(&ring), Mode::Require)
-        });
-        let agents = agents.await;
+        let agents = encrypted_cluster(&network, &ring, 2).await;
         agents[1].leave().await.unwrap();
-        sleep(Duration::from_secs(pause)).await;
+        sleep(Duration::from_secs(1)).await;
         agents[0].install_key(&new).await.unwrap();
         agents[0].use_key(new.id(), false).await.unwrap_err();
         assert_eq!(agents[0].force_leave("n2", prune).await.unwrap(), MemberState::Left);
         agents[0].use_key(new.id(), false).await.unwrap();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn restored_leave_blocks_rotation_only_for_retention() {
+    let (network, directory) = (Network::new(), tempfile::tempdir().unwrap());
+    let (ring, new) = (Keyring::new(new_key()), new_key());
+    let retention = Duration::from_secs(30);
+    let start = async |number: u8, name: &str| {
+        let options = options(number.into()).with_tombstone_retention(retention);
+        let builder = builder(&network, number).name(name).options(options);
+        let builder = builder.data_dir(directory.path().join(name));
+        builder.seal(changeable(&ring), Mode::Require).spawn().await.unwrap()
+    };
+    let (_seed, operator, old) = (start(1, "n1").await, start(2, "n2").await, start(3, "n3").await);
+    alive(&operator, 3).await;
+    old.leave().await.unwrap();
+    state(&operator, "n3", MemberState::Left).await;
+    let _successor = start(3, "successor").await;
+    operator.stop_for_restart().await.unwrap();
+    let operator = start(2, "n2").await;
+    alive(&operator, 3).await;
+    operator.install_key(&new).await.unwrap();
+    let error = operator.use_key(new.id(), false).await.unwrap_err().to_string();
+    assert!(error.contains("n3 (left"), "{error}");
+    sleep(retention).await;
+    operator.use_key(new.id(), false).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
