@@ -109,6 +109,8 @@ fn invited_hosts_join_before_and_after_rotation() {
 
     let new = second.invitation();
     succeeded(&third.accept(&new, &[any_port]));
+    let replaced = third.unchanged(|it| it.accept(&old, &[any_port, "--replace"]));
+    assert!(replaced.status.success() && stderr(&replaced).contains("the keyring stays"));
     succeeded(&stale.accept(&old, &[any_port]));
     assert!(stderr(&stale.unchanged(|it| it.accept(&new, &[any_port]))).contains("--replace"));
     assert!(succeeded(&stale.accept(&new, &[any_port, "--replace"])).contains("runs already"));
@@ -210,6 +212,38 @@ fn key_replaced_by_file_counts_once_it_works() {
     let _agents = (first.start("a"), host.start("b"));
     until("the new key is recorded", || host.read("keyring.history").lines().count() == 3);
     assert!(stderr(&host.unchanged(replace)).contains("the keyring stays"));
+}
+
+/// Returns a first host whose key was replaced, and an invitation from before that.
+fn rotated_first_host(name: &str) -> (Host, String) {
+    let first = Host::first(name, 1);
+    let (old, key) = (first.invitation(), first.0.with_file_name("new.key"));
+    let id = succeeded(&run(&["keygen", "--out", &key.display().to_string()]));
+    fs::rename(key, first.0.join("keyring")).unwrap();
+    fs::write(first.0.join("keyring.history"), first.read("keyring.history") + &id).unwrap();
+    (first, old)
+}
+
+#[test]
+fn fresh_invitation_undoes_an_unrecognized_old_one() {
+    let ((first, old), host) = (rotated_first_host("undo"), Host::new("undo-other"));
+    succeeded(&host.accept(&first.invitation(), &[]));
+    fs::remove_file(host.0.join("keyring.history")).unwrap();
+    succeeded(&host.accept(&old, &["--replace"]));
+    let has_current_key = || host.read("keyring").contains(&first.read("keyring"));
+    assert!(!has_current_key());
+    succeeded(&host.accept(&first.invitation(), &["--replace"]));
+    assert!(has_current_key());
+    succeeded(&host.unchanged(|it| it.accept(&old, &["--replace"])));
+}
+
+#[test]
+fn kept_keyring_learns_the_former_keys() {
+    let ((first, old), host) = (rotated_first_host("learn"), Host::new("learn-other"));
+    succeeded(&host.accept(&first.invitation(), &[]));
+    fs::remove_file(host.0.join("keyring.history")).unwrap();
+    succeeded(&host.accept(&first.invitation(), &[]));
+    succeeded(&host.unchanged(|it| it.accept(&old, &["--replace"])));
 }
 
 #[test]

@@ -52,7 +52,7 @@ pub struct Args {
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     dir: Option<PathBuf>,
     /// Change the settings of an earlier run. With an invitation, replace the keyring too, unless
-    /// this host has replaced the invitation's key.
+    /// a rotation has replaced the invitation's key.
     #[arg(long)]
     replace: bool,
 }
@@ -118,7 +118,9 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let writes_config =
         !keeps_config && !file::read(&config, 1).is_ok_and(|old| old == text.as_bytes());
     if let Some(keys) = &new_keys {
-        keyring::write(&keyring, old_keys.as_ref(), keys, invitation.is_some())?;
+        keyring::write(&keyring, old_keys.as_ref(), keys, invitation.as_ref())?;
+    } else if let Some((held, invitation)) = old_keys.as_ref().zip(invitation.as_ref()) {
+        keyring::add_former_keys(&keyring, held, invitation);
     }
     if writes_config {
         file::replace(&config, text.as_bytes(), Readers::All).map_err(cannot_write(&config))?;

@@ -4,11 +4,13 @@
 //! shell or YAML needs quotes for it. No error quotes a part of it, because it contains the keys.
 
 use std::ffi::OsStr;
+use std::io;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
-use swim_cluster::keys::{Keyring, Zeroizing};
+use swim_cluster::internal::KeyHistory;
+use swim_cluster::keys::{KeyId, Keyring, Keys, Zeroizing};
 
 use crate::settings::values;
 
@@ -17,6 +19,8 @@ const VERSION: &str = "1:";
 const SUM_DIGITS: usize = 8;
 /// Size limit of an invitation with the text around it, in bytes.
 pub(super) const MAX_LEN: usize = 1 << 20;
+/// Number of former keys that an invitation names. Each makes the line 15 bytes longer.
+const MAX_FORMER_KEYS: usize = 128;
 
 const CUT_OFF: &str = "the invitation is cut off: copy the whole line that `swim invite` prints";
 const DAMAGED: &str = "the invitation is damaged: copy the line that `swim invite` prints again";
@@ -25,6 +29,8 @@ pub(super) struct Invitation {
     pub(super) cluster: String,
     pub(super) keys: Keyring,
     pub(super) seeds: Vec<String>,
+    /// The keys that the inviter has replaced, the oldest first. Empty in invitations of 0.12.0.
+    pub(super) former_keys: Vec<KeyId>,
 }
 
 /// Later releases may add fields, which this one ignores.
@@ -35,6 +41,8 @@ struct Data<'a> {
     #[serde(borrow)]
     keys: Vec<&'a str>,
     seeds: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    former_keys: Vec<String>,
 }
 
 /// The start of the data, `{"cluster":"`. A double click selects an invitation from there on.
@@ -48,12 +56,28 @@ pub fn is_in(argument: &OsStr) -> bool {
 }
 
 impl Invitation {
+    /// Returns the invitation of a host with these keys.
+    ///
+    /// # Errors
+    /// The history of the keys exists, and cannot be read.
+    pub(super) fn new(cluster: String, keys: &Keys, seeds: Vec<String>) -> io::Result<Self> {
+        let history = keys.file().map(KeyHistory::read).transpose()?.unwrap_or_default();
+        let ring = keys.ring().clone();
+        // The latest key is not replaced yet: a newer one in the keyring may be a mistake.
+        let is_former = |id: &KeyId| *id != ring.primary().id() && Some(*id) != history.latest();
+        let mut former_keys =
+            Vec::from_iter(history.to_text().lines().flat_map(str::parse).filter(is_former));
+        former_keys.drain(..former_keys.len().saturating_sub(MAX_FORMER_KEYS));
+        Ok(Self { cluster, keys: ring, seeds, former_keys })
+    }
+
     pub(super) fn to_line(&self) -> Zeroizing<String> {
         let keys = Vec::from_iter(self.keys.keys().map(|key| key.to_text()));
         let data = Data {
             cluster: self.cluster.clone(),
             keys: keys.iter().map(|key| key.as_str()).collect(),
             seeds: self.seeds.clone(),
+            former_keys: self.former_keys.iter().map(KeyId::to_string).collect(),
         };
         let json = Zeroizing::new(serde_json::to_vec(&data).expect("texts are valid JSON"));
         let digits = Zeroizing::new(URL_SAFE_NO_PAD.encode(&*json));
@@ -84,14 +108,19 @@ impl Invitation {
 
     fn decode(digits: &str) -> Option<Self> {
         let json = Zeroizing::new(URL_SAFE_NO_PAD.decode(digits).ok()?);
-        let Data { cluster, keys, seeds } = serde_json::from_slice(&json).ok()?;
+        let Data { cluster, keys, seeds, former_keys } = serde_json::from_slice(&json).ok()?;
         let seeds = seeds.iter().map(|seed| swim_admin::address::seed(seed).ok());
         Some(Self {
             cluster: values::cluster(&cluster).ok()?,
             keys: Keyring::parse(Zeroizing::new(keys.join("\n")).as_bytes()).ok()?,
             seeds: seeds.collect::<Option<Vec<_>>>().filter(|all| !all.is_empty())?,
+            former_keys: parse_ids(&former_keys)?,
         })
     }
+}
+
+fn parse_ids(ids: &[String]) -> Option<Vec<KeyId>> {
+    ids.iter().map(|id| id.parse().ok()).collect()
 }
 
 fn checksum(digits: &str) -> String {
@@ -126,6 +155,7 @@ pub(super) mod tests {
             cluster: "prüfung \"1\"".to_owned(),
             keys: Keyring::parse(KEYS.as_bytes()).unwrap(),
             seeds: vec!["[fd00::1]:7946".to_owned(), "srv:swim.example".to_owned()],
+            former_keys: Vec::new(),
         };
         assert_eq!(*invitation.to_line(), LINE);
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use swim_cli::output::failure::{Failure, print_stderr};
 use swim_cli::output::printable;
 use swim_cluster::internal::KeyHistory;
-use swim_cluster::keys::Keyring;
+use swim_cluster::keys::{Key, KeyId, Keyring};
 
 use crate::settings::Declared;
 use crate::setup::folders::{self, Folders, cannot_write};
@@ -25,11 +25,11 @@ pub(super) fn invited_keys(
     let cluster = Declared::read(&[folders.config()]).ok().and_then(|it| it.cluster);
     let is_moving = cluster.is_some_and(|it| it != invitation.cluster);
     let history = if is_moving { KeyHistory::default() } else { read_history(path)? };
-    if let Some(keys) = merge(&invitation.keys, held, &history) {
-        // The history lacks the keys from before this host's time in the cluster.
+    if let Some(keys) = merge(&invitation.keys, &invitation.former_keys, held, &history) {
+        // The history may lack old keys, and a cluster may have returned to a former one.
         let primary = keys.primary().id();
-        let is_unknown_change =
-            held.is_some_and(|it| it.primary().id() != primary) && !history.contains(primary);
+        let is_unknown_change = held.is_some_and(|it| it.primary().id() != primary)
+            && history.latest() != Some(primary);
         if is_unknown_change && !is_moving && runs_with_seeds(folders, invitation) {
             return Err(Failure::Usage(format!(
                 "this host is a member of the invitation's cluster already, so the key {primary} \
@@ -40,7 +40,7 @@ pub(super) fn invited_keys(
         return Ok(held.is_none_or(|it| it.to_text() != keys.to_text()).then_some(keys));
     }
     let why = format!(
-        "the invitation is older than a rotation, in which this host has replaced its key {}: get \
+        "the invitation is older than a rotation, which has replaced its key {}: get \
          a new one with `swim invite`, or delete {} to return to that key",
         invitation.keys.primary().id(),
         printable(&KeyHistory::path(path).to_string_lossy())
@@ -62,12 +62,21 @@ fn runs_with_seeds(folders: &Folders, invitation: &Invitation) -> bool {
 }
 
 /// Returns the keys of a host that accepts the `invited` ones, or `None` if those are outdated.
-fn merge(invited: &Keyring, held: Option<&Keyring>, history: &KeyHistory) -> Option<Keyring> {
+/// `former` has the keys that the inviter has replaced.
+fn merge(
+    invited: &Keyring,
+    former: &[KeyId],
+    held: Option<&Keyring>,
+    history: &KeyHistory,
+) -> Option<Keyring> {
     let primary = invited.primary();
     let is_current = held.is_some_and(|it| it.primary().id() == primary.id());
     // The latest key may repair a keyring that is lost, or was overwritten by mistake.
     let is_replaced = history.contains(primary.id()) && history.latest() != Some(primary.id());
-    if is_replaced && !is_current {
+    // This host may have gone back to an old key that it did not recognize.
+    let own = held.map(Keyring::primary).map(Key::id).or(history.latest());
+    let is_newer = own.is_some_and(|id| former.contains(&id));
+    if is_replaced && !is_current && !is_newer {
         return None;
     }
     // The host may have got the next key of a rotation since the invitation.
@@ -95,13 +104,34 @@ pub(super) fn write(
     path: &Path,
     held: Option<&Keyring>,
     new: &Keyring,
-    is_invited: bool,
+    invitation: Option<&Invitation>,
 ) -> Result<(), Failure> {
     // A generated key replaces none. If it was a mistake, an invitation must undo it.
-    let history = if is_invited { read_history(path)? } else { KeyHistory::default() };
+    let history = if invitation.is_some() { read_history(path)? } else { KeyHistory::default() };
     folders::write_secret(path, &new.to_text()).map_err(cannot_write(path))?;
-    let path = KeyHistory::path(path);
-    folders::write_secret(&path, &history.after(held, new).to_text()).map_err(cannot_write(&path))
+    let former = invitation.map_or(&[][..], |it| &it.former_keys);
+    write_history(path, former, &history.after(held, new))
+}
+
+/// Adds the inviter's former keys to the history of a keyring that stays, if both hosts have the
+/// same primary key. This host may have got that key by file, or from an older release.
+pub(super) fn add_former_keys(path: &Path, held: &Keyring, invitation: &Invitation) {
+    let former = &invitation.former_keys;
+    if held.primary().id() == invitation.keys.primary().id()
+        && let Ok(history) = KeyHistory::read(path)
+        && !former.iter().all(|id| history.contains(*id))
+    {
+        // The set-up is complete without it, as beside a mounted secret.
+        let _ = write_history(path, former, &history.after(None, held));
+    }
+}
+
+/// Writes a history, after the `former` keys that it lacks.
+fn write_history(keyring: &Path, former: &[KeyId], history: &KeyHistory) -> Result<(), Failure> {
+    let earlier = former.iter().filter(|id| !history.contains(**id));
+    let text = String::from_iter(earlier.map(|id| format!("{id}\n"))) + &history.to_text();
+    let path = KeyHistory::path(keyring);
+    folders::write_secret(&path, &text).map_err(cannot_write(&path))
 }
 
 /// Returns the line that says how a running agent gets the changed files, if the command to start
@@ -116,7 +146,7 @@ pub(super) fn advice(folders: &Folders, has_new_keys: bool, has_new_config: bool
 
 #[cfg(test)]
 mod tests {
-    use swim_cluster::keys::{Algorithm, Key};
+    use swim_cluster::keys::Algorithm;
 
     use super::*;
 
@@ -150,7 +180,7 @@ mod tests {
                 }
                 held = next;
             }
-            let merged = merge(&ring(invited).unwrap(), held.as_ref(), &history);
+            let merged = merge(&ring(invited).unwrap(), &[], held.as_ref(), &history);
             let [merged, expected] = [merged, ring(expected)].map(|it| format!("{it:?}"));
             assert_eq!(merged, expected, "{life:?} gets {invited}");
         }
