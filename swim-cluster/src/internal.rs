@@ -11,7 +11,9 @@ pub use crate::driver::{
     kv_view::KvView,
 };
 #[cfg(feature = "seal")]
-pub use crate::keys::{history::KeyHistory, local_keys::ReadKeys};
+pub use crate::keys::{
+    history::KeyHistory, invitation_mark::invitation_mark, local_keys::ReadKeys,
+};
 #[cfg(feature = "kv")]
 pub use crate::kv::lasting_keys::LastingKeys;
 #[cfg(feature = "kv")]

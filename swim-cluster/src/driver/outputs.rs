@@ -34,7 +34,11 @@ impl Driver {
     fn handle_event(&mut self, event: Event) {
         let Self { core, publisher, queries, .. } = self;
         match event {
-            Event::MembersChanged => publisher.has_new_members = true,
+            Event::MembersChanged => {
+                publisher.has_new_members = true;
+                #[cfg(feature = "seal")]
+                self.remove_invitation_mark();
+            }
             Event::Member(event) => {
                 if matches!(event.kind, EventKind::Died | EventKind::Left) {
                     self.sending.transport.disconnect(event.address);

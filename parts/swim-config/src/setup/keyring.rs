@@ -6,7 +6,7 @@ use std::path::Path;
 
 use swim_cli::output::failure::{Failure, print_stderr};
 use swim_cli::output::printable;
-use swim_cluster::internal::KeyHistory;
+use swim_cluster::internal::{KeyHistory, invitation_mark};
 use swim_cluster::keys::{Key, KeyId, Keyring};
 
 use crate::settings::Declared;
@@ -99,7 +99,7 @@ fn read_history(keyring: &Path) -> Result<KeyHistory, Failure> {
 }
 
 /// Writes the `new` keys, and adds them to the history. The agent would miss them if an operator
-/// replaced the file while it is down.
+/// replaced the file while it is down. Marks a host as invited if the primary key is new to it.
 pub(super) fn write(
     path: &Path,
     held: Option<&Keyring>,
@@ -108,6 +108,14 @@ pub(super) fn write(
 ) -> Result<(), Failure> {
     // A generated key replaces none. If it was a mistake, an invitation must undo it.
     let history = if invitation.is_some() { read_history(path)? } else { KeyHistory::default() };
+    // The mark comes first, because the next run takes a keyring for complete.
+    let mark = invitation_mark(path);
+    if invitation.is_none() {
+        // Usually there is none.
+        let _ = std::fs::remove_file(&mark);
+    } else if held.is_none_or(|it| it.get(new.primary().id()).is_none()) {
+        folders::write_secret(&mark, "").map_err(cannot_write(path))?;
+    }
     folders::write_secret(path, &new.to_text()).map_err(cannot_write(path))?;
     let former = invitation.map_or(&[][..], |it| &it.former_keys);
     write_history(path, former, &history.after(held, new))

@@ -116,3 +116,15 @@ fn files_of_the_first_host_serve_no_other() {
     succeeded(&shared.accept(&invitation, &["--replace"]));
     assert!(shared.read("swim.toml").contains("192.0.2.1:7946"));
 }
+
+#[test]
+fn host_is_marked_as_invited_until_it_joins() {
+    let (first, second) = (Host::first("mark-1", free_port()), Host::new("mark-2"));
+    succeeded(&first.accept(&first.invitation(), &[]));
+    succeeded(&second.accept(&first.invitation(), &[&bind(0)]));
+    let is_marked = |host: &Host| host.0.join("keyring.invited").exists();
+    assert!(is_marked(&second) && !is_marked(&first));
+    let _agents = (first.start("a"), second.start("b"));
+    until("the mark is removed", || !is_marked(&second));
+    succeeded(&second.unchanged(|it| it.accept(&first.invitation(), &["--replace"])));
+}

@@ -1,6 +1,7 @@
 //! Encrypted traffic, and its keys.
 
 mod insider;
+mod invited;
 mod keys;
 mod plaintext;
 mod replay;
