@@ -51,6 +51,7 @@ struct Waiting {
     members: BTreeMap<String, Place>,
     overlay: Option<Overlay>,
     clock: Option<u64>,
+    key_id: Option<u32>,
     /// Number of the latest save that was requested.
     save: Option<u64>,
     /// Whether the node stops.
@@ -179,6 +180,7 @@ impl StateWriter {
             }
             Change::Overlay(overlay) => waiting.overlay = Some(overlay),
             Change::EventClock(clock) => waiting.clock = Some(clock),
+            Change::KeyId(id) => waiting.key_id = Some(id),
             Change::StartOfEvents(ltime) => {
                 self.disk.events.start_above(ltime);
                 // The clock is no lower. This makes the thread write now.
@@ -317,17 +319,19 @@ impl Shared {
 
 impl Waiting {
     fn is_empty(&self) -> bool {
-        let Self { members, overlay, clock, save, is_closing } = self;
-        let has_change = !members.is_empty() || overlay.is_some() || clock.is_some();
+        let Self { members, overlay, clock, key_id, save, is_closing } = self;
+        let has_change =
+            !members.is_empty() || overlay.is_some() || clock.is_some() || key_id.is_some();
         !has_change && save.is_none() && !is_closing
     }
 
     fn take_records(&mut self) -> Vec<Record> {
         let overlay = self.overlay.take().map(Record::Metadata);
         let clock = self.clock.take().map(Record::Clock);
+        let key_id = self.key_id.take().map(Record::KeyId);
         let members = std::mem::take(&mut self.members).into_iter();
         let members = members.map(|(name, place)| Record::Member(Remembered { name, place }));
-        overlay.into_iter().chain(clock).chain(members).collect()
+        overlay.into_iter().chain(clock).chain(key_id).chain(members).collect()
     }
 }
 

@@ -29,6 +29,9 @@ pub struct Stored {
     /// Other members by name: all live ones, and the latest [`MAX_GONE`] others.
     pub members: BTreeMap<String, Place>,
     pub(crate) events: FormerRun,
+    pub(crate) key_id: Option<u32>,
+    /// Whether the caller stores [`Change::KeyId`].
+    pub(crate) has_key_record: bool,
 }
 
 impl Stored {
@@ -36,6 +39,12 @@ impl Stored {
     #[doc(hidden)]
     pub fn set_events(&mut self, events: FormerRun) {
         self.events = events;
+    }
+
+    /// Adds the last [`Change::KeyId`]. Without this call, the node reports no such change.
+    #[doc(hidden)]
+    pub fn set_key_id(&mut self, id: Option<u32>) {
+        (self.key_id, self.has_key_record) = (id, true);
     }
 }
 
@@ -58,6 +67,9 @@ pub enum Change {
     /// from before the join.
     #[doc(hidden)]
     StartOfEvents(u64),
+    /// The ID of the primary key that the node shares with its cluster.
+    #[doc(hidden)]
+    KeyId(u32),
 }
 
 /// Stored state of a member.

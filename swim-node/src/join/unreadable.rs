@@ -7,17 +7,20 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use crate::api::diagnostics::status::Missing;
 use crate::env::unlisted::Unlisted;
 
-/// The names of at most [`Missing::NAMED`] members, by their addresses.
+/// The names of the members, by their addresses. Only remembered members are added.
 #[derive(Debug, Default)]
 pub(super) struct UnreadableBy(BTreeMap<SocketAddr, String>);
 
 impl UnreadableBy {
-    /// Returns false if the address is known already, or enough others are.
+    /// Returns false if the address is known already.
     pub(super) fn add(&mut self, address: SocketAddr, name: &str) -> bool {
-        self.0.len() < Missing::NAMED && self.0.insert(address, name.to_owned()).is_none()
+        self.0.insert(address, name.to_owned()).is_none()
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.0.len()
     }
 
     /// Returns false if the address is not known.

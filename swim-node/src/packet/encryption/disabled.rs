@@ -45,6 +45,10 @@ impl Encryption {
         false
     }
 
+    pub(crate) fn key_id(&self) -> Option<u32> {
+        None
+    }
+
     pub(crate) fn overhead(&self) -> usize {
         0
     }

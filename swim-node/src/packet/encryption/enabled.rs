@@ -46,6 +46,11 @@ impl Encryption {
         self.0.is_some()
     }
 
+    /// Returns the ID of the primary key.
+    pub(crate) fn key_id(&self) -> Option<u32> {
+        self.0.as_ref().map(|seal| seal.primary_id().to_u32())
+    }
+
     /// Returns the bytes of each packet that are reserved for encryption. A node with a keyring may
     /// start to encrypt at any time.
     pub(crate) fn overhead(&self) -> usize {
