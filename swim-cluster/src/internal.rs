@@ -12,7 +12,8 @@ pub use crate::driver::{
 };
 #[cfg(feature = "seal")]
 pub use crate::keys::{
-    history::KeyHistory, invitation_mark::invitation_mark, local_keys::ReadKeys,
+    history::KeyHistory, install_order::InstallOrder, invitation_mark::invitation_mark,
+    local_keys::ReadKeys,
 };
 #[cfg(feature = "kv")]
 pub use crate::kv::lasting_keys::LastingKeys;

@@ -98,6 +98,8 @@ fn invited_hosts_join_before_and_after_rotation() {
     let key = first.0.with_file_name("new.key").display().to_string();
     let new_id = succeeded(&run(&["keygen", "--out", &key]));
     a.ok(&["keys", "install", "--key-file", &key]);
+    let early = Host::new("early");
+    succeeded(&early.accept(&first.invitation(), &[any_port]));
     a.ok(&["keys", "use", new_id.trim()]);
     a.ok(&["keys", "rm", &old_id]);
     let repeated = second.unchanged(|it| it.accept(&old, &[any_port]));
@@ -115,8 +117,8 @@ fn invited_hosts_join_before_and_after_rotation() {
     assert!(stderr(&stale.unchanged(|it| it.accept(&new, &[any_port]))).contains("--replace"));
     assert!(succeeded(&stale.accept(&new, &[any_port, "--replace"])).contains("runs already"));
     succeeded(&stale.unchanged(|it| it.accept(&old, &[any_port, "--replace"])));
-    let _agents = (third.start("c"), stale.start("d"));
-    a.until_states("a:alive b:alive c:alive d:alive");
+    let _agents = (third.start("c"), stale.start("d"), early.start("e"));
+    a.until_states("a:alive b:alive c:alive d:alive e:alive");
 }
 
 #[test]

@@ -94,6 +94,8 @@ impl Driver {
             }
             Input::ReachedBy(reply) => callers.reply(reply_with(reply, core.take_reached_by())),
             Input::Address(change) => self.handle_address(*change, now),
+            #[cfg(feature = "seal")]
+            Input::CaughtUp(peer) => core.rejoin_with_new_key(now, peer),
             Input::Panicked => self.stop_after_panic(),
         }
     }

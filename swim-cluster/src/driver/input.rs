@@ -46,6 +46,9 @@ pub(crate) enum Input {
         is_last: bool,
     },
     Address(Box<AddressChange>),
+    /// The primary key is now that of this peer, which could not read the former one.
+    #[cfg(feature = "seal")]
+    CaughtUp(SocketAddr),
     /// Asks for a member that has reached the advertised address since the last such question.
     ReachedBy(oneshot::Sender<Option<SocketAddr>>),
     /// A task without which the node cannot work has panicked.

@@ -1,8 +1,14 @@
 //! Connects the join of the core with the keyring and the files beside it.
 
-use swim_transport::internal::blocking;
+use std::net::SocketAddr;
+use std::sync::Arc;
 
-use super::Driver;
+use swim_transport::internal::{blocking, boxed};
+use swim_wire::seal::KeyId;
+use tracing::Instrument as _;
+
+use super::input::Input;
+use super::{Driver, now};
 use crate::keys::invitation_mark;
 use crate::util::lock;
 
@@ -15,6 +21,27 @@ impl Driver {
             self.core.set_invited(invitation_mark::refusal(mark));
         }
         self
+    }
+
+    /// Tries the keys of an unfinished rotation with a peer that cannot read this node's packets.
+    pub(super) fn try_next_keys(&mut self, peer: SocketAddr) {
+        let Some(keys) = &self.context.keys else { return };
+        for id in keys.next_keys().into_iter().rev() {
+            self.core.try_key(now(), peer, id);
+        }
+    }
+
+    /// Changes to a key that this peer uses, and then joins again.
+    pub(super) fn catch_up_with_rotation(&self, peer: SocketAddr, id: KeyId) {
+        let Some(keys) = &self.context.keys else { return };
+        let (keys, inputs) = (Arc::clone(keys), self.inputs.clone());
+        let change = async move {
+            if keys.catch_up(id, peer).await {
+                // An error means that the driver has ended.
+                let _ = inputs.send(Input::CaughtUp(peer)).await;
+            }
+        };
+        self.context.runtime.spawn(boxed(change.in_current_span()));
     }
 
     /// Removes the mark of an invited host once it has another member.

@@ -56,6 +56,10 @@ impl Driver {
             Event::MatchQuery(query) => queries.match_patterns(core, query),
             #[cfg(feature = "seal")]
             Event::KeyQuery(query) => queries.answer_key_query(core, query),
+            #[cfg(feature = "seal")]
+            Event::Unreadable(peer) => self.try_next_keys(peer),
+            #[cfg(feature = "seal")]
+            Event::KeyInUse(peer, id) => self.catch_up_with_rotation(peer, id),
             Event::Reply(id, reply) => queries.handle_reply(id, reply),
             Event::RelayedAck(id, member) => queries.handle_relayed_ack(id, member),
             Event::Request(request) => self.requests.dispatch(core, request, now()),

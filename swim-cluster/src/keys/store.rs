@@ -8,11 +8,12 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use swim_transport::internal::is_shortage;
-use swim_wire::seal::Keyring;
+use swim_wire::seal::{Key, KeyId, Keyring};
 
 use crate::keys::error::KeysError;
 use crate::keys::file::write_private;
 use crate::keys::history::KeyHistory;
+use crate::keys::install_order::InstallOrder;
 use crate::util::file::{self, Readers, is_unconfirmed, open_private};
 use crate::util::panics::catch;
 
@@ -69,6 +70,24 @@ pub(super) fn read_again(path: &Path, current: &Keyring) -> Result<Keyring, Keys
         record_change(path, current, &found);
     }
     Ok(found)
+}
+
+/// Returns the keys that an edit of a keyring file has installed. A former key does not count, nor
+/// does any key that comes with another primary one. This blocks.
+pub(super) fn installed_by_edit(keyring: &Path, old: &Keyring, new: &Keyring) -> Vec<KeyId> {
+    let is_same_primary = old.primary().id() == new.primary().id();
+    let Some(history) = KeyHistory::read(keyring).ok().filter(|_| is_same_primary) else {
+        return Vec::new();
+    };
+    new.keys().map(Key::id).filter(|id| old.get(*id).is_none() && !history.contains(*id)).collect()
+}
+
+/// Writes the order of the keys beside their file. The installation counts even if that fails.
+pub(super) fn record_order(keyring: &Path, order: &InstallOrder) {
+    let (_lock, path) = (lock_file(keyring), InstallOrder::path(keyring));
+    if let Err(error) = file::replace(&path, order.to_text().as_bytes(), Readers::Owner) {
+        tracing::debug!("cannot write {path:?}: {error}");
+    }
 }
 
 /// Adds a change to the history of a keyring file. The change counts even if that fails, as it does

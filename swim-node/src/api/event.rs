@@ -62,6 +62,14 @@ pub enum Event {
     /// Further requests to this node are [dropped](IncomingRequest::is_dropped) or
     /// [displaced](IncomingRequest::is_displaced).
     RequestsDropped,
+    /// The agent at this address cannot read the packets of this node, which has keys.
+    #[doc(hidden)]
+    Unreadable(SocketAddr),
+    /// The agent at this address has answered [`try_key`](crate::NodeCore::try_key), and encrypts
+    /// with that key.
+    #[doc(hidden)]
+    #[cfg(feature = "seal")]
+    KeyInUse(SocketAddr, swim_wire::seal::KeyId),
 }
 
 /// Identifies a call of [`NodeCore::join`](crate::NodeCore::join).

@@ -9,7 +9,7 @@ use std::io;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
-use swim_cluster::internal::KeyHistory;
+use swim_cluster::internal::{InstallOrder, KeyHistory};
 use swim_cluster::keys::{KeyId, Keyring, Keys, Zeroizing};
 
 use crate::settings::values;
@@ -31,6 +31,8 @@ pub(super) struct Invitation {
     pub(super) seeds: Vec<String>,
     /// The keys that the inviter has replaced, the oldest first. Empty in invitations of 0.12.0.
     pub(super) former_keys: Vec<KeyId>,
+    /// Those of `keys` that were installed after the primary one, the oldest first.
+    pub(super) next_keys: Vec<KeyId>,
 }
 
 /// Later releases may add fields, which this one ignores.
@@ -43,6 +45,8 @@ struct Data<'a> {
     seeds: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     former_keys: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    next_keys: Vec<String>,
 }
 
 /// The start of the data, `{"cluster":"`. A double click selects an invitation from there on.
@@ -68,7 +72,8 @@ impl Invitation {
         let mut former_keys =
             Vec::from_iter(history.to_text().lines().flat_map(str::parse).filter(is_former));
         former_keys.drain(..former_keys.len().saturating_sub(MAX_FORMER_KEYS));
-        Ok(Self { cluster, keys: ring, seeds, former_keys })
+        let next_keys = keys.file().map(InstallOrder::read).unwrap_or_default().next_keys(&ring);
+        Ok(Self { cluster, keys: ring, seeds, former_keys, next_keys })
     }
 
     pub(super) fn to_line(&self) -> Zeroizing<String> {
@@ -78,6 +83,7 @@ impl Invitation {
             keys: keys.iter().map(|key| key.as_str()).collect(),
             seeds: self.seeds.clone(),
             former_keys: self.former_keys.iter().map(KeyId::to_string).collect(),
+            next_keys: self.next_keys.iter().map(KeyId::to_string).collect(),
         };
         let json = Zeroizing::new(serde_json::to_vec(&data).expect("texts are valid JSON"));
         let digits = Zeroizing::new(URL_SAFE_NO_PAD.encode(&*json));
@@ -108,13 +114,15 @@ impl Invitation {
 
     fn decode(digits: &str) -> Option<Self> {
         let json = Zeroizing::new(URL_SAFE_NO_PAD.decode(digits).ok()?);
-        let Data { cluster, keys, seeds, former_keys } = serde_json::from_slice(&json).ok()?;
+        let Data { cluster, keys, seeds, former_keys, next_keys } =
+            serde_json::from_slice(&json).ok()?;
         let seeds = seeds.iter().map(|seed| swim_admin::address::seed(seed).ok());
         Some(Self {
             cluster: values::cluster(&cluster).ok()?,
             keys: Keyring::parse(Zeroizing::new(keys.join("\n")).as_bytes()).ok()?,
             seeds: seeds.collect::<Option<Vec<_>>>().filter(|all| !all.is_empty())?,
             former_keys: parse_ids(&former_keys)?,
+            next_keys: parse_ids(&next_keys)?,
         })
     }
 }
@@ -156,6 +164,7 @@ pub(super) mod tests {
             keys: Keyring::parse(KEYS.as_bytes()).unwrap(),
             seeds: vec!["[fd00::1]:7946".to_owned(), "srv:swim.example".to_owned()],
             former_keys: Vec::new(),
+            next_keys: Vec::new(),
         };
         assert_eq!(*invitation.to_line(), LINE);
     }

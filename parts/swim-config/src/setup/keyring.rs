@@ -6,7 +6,7 @@ use std::path::Path;
 
 use swim_cli::output::failure::{Failure, print_stderr};
 use swim_cli::output::printable;
-use swim_cluster::internal::{KeyHistory, invitation_mark};
+use swim_cluster::internal::{InstallOrder, KeyHistory, invitation_mark};
 use swim_cluster::keys::{Key, KeyId, Keyring};
 
 use crate::settings::Declared;
@@ -115,6 +115,11 @@ pub(super) fn write(
         let _ = std::fs::remove_file(&mark);
     } else if held.is_none_or(|it| it.get(new.primary().id()).is_none()) {
         folders::write_secret(&mark, "").map_err(cannot_write(path))?;
+    }
+    if let Some(Invitation { next_keys, .. }) = invitation.filter(|it| !it.next_keys.is_empty()) {
+        let (order, file) =
+            (InstallOrder::read(path).after(new, next_keys), InstallOrder::path(path));
+        folders::write_secret(&file, &order.to_text()).map_err(cannot_write(&file))?;
     }
     folders::write_secret(path, &new.to_text()).map_err(cannot_write(path))?;
     let former = invitation.map_or(&[][..], |it| &it.former_keys);

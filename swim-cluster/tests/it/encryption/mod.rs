@@ -3,6 +3,7 @@
 mod insider;
 mod invited;
 mod keys;
+mod missed_rotation;
 mod plaintext;
 mod replay;
 mod traffic;

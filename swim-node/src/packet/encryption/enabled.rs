@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 pub(crate) use swim_wire::seal::{Carrier, OpenError, is_sealed as is_encrypted};
-use swim_wire::seal::{OVERHEAD, Opened, Seal, SealError};
+use swim_wire::seal::{KeyId, OVERHEAD, Opened, Seal, SealError};
 
 use super::{Mismatch, Plaintext};
 use crate::api::diagnostics::counters::Counters;
@@ -86,6 +86,17 @@ impl Encryption {
     ) -> bool {
         let Some(seal) = &self.0 else { return true };
         check_encrypted(seal.seal_chained(chain, packet), counters)
+    }
+
+    /// Like [`encrypt`](Self::encrypt), for one request with another key of the keyring.
+    pub(crate) fn encrypt_with(&self, key: KeyId, packet: &mut BytesMut) -> bool {
+        self.0.as_ref().is_some_and(|seal| matches!(seal.seal_once(key, packet), Ok(true)))
+    }
+
+    /// Returns whether an answer is authentic, and was encrypted with this key.
+    pub(crate) fn opens_with(&self, key: KeyId, carrier: Carrier, answer: &mut [u8]) -> bool {
+        let Some(seal) = &self.0 else { return false };
+        seal.open(carrier, answer).is_ok_and(|opened| opened.key == Some(key))
     }
 
     /// Decrypts a packet in place.
@@ -178,7 +189,7 @@ mod tests {
     #[test]
     fn unknown_keys_are_logged_at_limited_rate() {
         let (mut log, now) = (KeyLog::default().0, Instant::now());
-        let key = |number: u32| format!("{number:08x}").parse::<swim_wire::seal::KeyId>().unwrap();
+        let key = |number: u32| format!("{number:08x}").parse::<KeyId>().unwrap();
         assert!(log.take_line(key(0), now) && !log.take_line(key(0), now));
         let named = (0..1_000).filter(|&number| log.take_line(key(number), now)).count();
         assert_eq!(named, MAX_LOGGED_KEYS - 1);
