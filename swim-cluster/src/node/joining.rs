@@ -167,6 +167,8 @@ fn obstacle(info: &Info) -> String {
         "no seed has answered yet".to_owned()
     } else if info.members_missing.count > 0 && info.counts.alive + info.counts.suspect <= 1 {
         format!("no member from before the restart has answered yet: {}", info.members_missing)
+    } else if info.reached && info.members_missing.count > 0 {
+        format!("members from before the restart have not answered yet: {}", info.members_missing)
     } else {
         "no member has confirmed yet that it reaches this node".to_owned()
     }

@@ -192,6 +192,9 @@ fn unfinished_join(info: &Info, is_trusted: bool) -> String {
     if info.joined && is_alone && info.members_missing.count > 0 {
         return "no member from before the restart has answered yet".to_owned();
     }
+    if info.reached && info.members_missing.count > 0 {
+        return "members from before the restart have not answered yet".to_owned();
+    }
     if info.joined {
         return "no member has confirmed yet that it reaches this agent".to_owned();
     }
