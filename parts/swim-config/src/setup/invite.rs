@@ -65,9 +65,10 @@ pub fn run(Args { flags }: Args) -> Result<(), Failure> {
     if settings.sealing == Sealing::Accept {
         print_stderr("warning: this agent sends plaintext, so the other host needs `sealing` too");
     }
-    let (cluster, keys) = (settings.cluster.clone(), keyring.0.ring().clone());
+    let (cluster, keys) = (settings.cluster.clone(), keyring.0.clone());
     let seeds = if has_given_seeds { settings.join.clone() } else { seeds(&flags, &settings)? };
-    let line = Invitation { cluster, keys, seeds }.to_line();
+    let invitation = Invitation::new(cluster, &keys, seeds);
+    let line = invitation.map_err(cannot("read the history of the keyring"))?.to_line();
     // Leaves room for other encodings and line ends.
     if line.len() > invitation::MAX_LEN / 4 {
         return refuse("the invitation would be larger than 256 KiB: name fewer seeds with --join");
