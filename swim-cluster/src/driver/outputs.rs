@@ -34,7 +34,11 @@ impl Driver {
     fn handle_event(&mut self, event: Event) {
         let Self { core, publisher, queries, .. } = self;
         match event {
-            Event::MembersChanged => publisher.has_new_members = true,
+            Event::MembersChanged => {
+                publisher.has_new_members = true;
+                #[cfg(feature = "seal")]
+                self.remove_invitation_mark();
+            }
             Event::Member(event) => {
                 if matches!(event.kind, EventKind::Died | EventKind::Left) {
                     self.sending.transport.disconnect(event.address);
@@ -52,6 +56,10 @@ impl Driver {
             Event::MatchQuery(query) => queries.match_patterns(core, query),
             #[cfg(feature = "seal")]
             Event::KeyQuery(query) => queries.answer_key_query(core, query),
+            #[cfg(feature = "seal")]
+            Event::Unreadable(peer) => self.try_next_keys(peer),
+            #[cfg(feature = "seal")]
+            Event::KeyInUse(peer, id) => self.catch_up_with_rotation(peer, id),
             Event::Reply(id, reply) => queries.handle_reply(id, reply),
             Event::RelayedAck(id, member) => queries.handle_relayed_ack(id, member),
             Event::Request(request) => self.requests.dispatch(core, request, now()),
