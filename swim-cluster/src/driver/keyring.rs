@@ -52,7 +52,7 @@ impl Driver {
         {
             // Without a thread, the next start removes it.
             drop(blocking::try_spawn(&self.context.runtime, move || {
-                invitation_mark::remove(&mark)
+                invitation_mark::remove(&mark);
             }));
         }
     }

@@ -46,7 +46,7 @@ pub struct LeaderWatch {
 
 #[derive(Clone)]
 enum Source {
-    All { members: FilteredMembers, stable_for: Duration, expected: usize },
+    All { members: Box<FilteredMembers>, stable_for: Duration, expected: usize },
     Callers(Box<Roster>),
 }
 
@@ -88,7 +88,7 @@ impl Node {
     /// # }
     /// ```
     pub fn watch_leader(&self, stable_for: Duration, expected: usize) -> LeaderWatch {
-        let members = FilteredMembers::new(self.outputs.members.clone(), None);
+        let members = Box::new(FilteredMembers::new(self.outputs.members.clone(), None));
         LeaderWatch::new(self, Source::All { members, stable_for, expected })
     }
 }
@@ -119,7 +119,7 @@ impl LeaderWatch {
     pub fn among(mut self, keep: impl Fn(&MemberInfo) -> bool + Send + Sync + 'static) -> Self {
         let filtered = FilteredMembers::new(self.changes.clone(), Some(Arc::new(keep)));
         match &mut self.source {
-            Source::All { members, .. } => *members = filtered,
+            Source::All { members, .. } => **members = filtered,
             Source::Callers(roster) => roster.set_source(filtered),
         }
         self
