@@ -67,7 +67,7 @@ pub(crate) struct Answers {
 }
 
 fn answer<'a>(store: &'a Store, request: Request<'a>) -> Option<Item<'a>> {
-    let replica = store.get(request.member)?;
+    let replica = store.get_whole(request.member)?;
     let base = if request.history == replica.stamp.history { request.version } else { 0 };
     (base < replica.stamp.version).then(|| replica.item_since(request.member, base))
 }
@@ -86,6 +86,17 @@ impl Answers {
         let mut room = if need == Need::Reliable { 0 } else { DATAGRAM_BYTES };
         let sent: Vec<&Sent> = self.under_way().filter(|sent| sent.to == *from).collect();
         for request in requests.into_iter().filter(|request| store.get(request.member).is_some()) {
+            if store.is_partial(request.member) {
+                // A long answer has a long timeout. The bare head makes the peer ask the owner at
+                // once, and reliably, so it is not declined again.
+                if need != Need::Reliable
+                    && store.whole_size(request.member) > DATAGRAM_BYTES
+                    && let Some(head) = store.head(request.member)
+                {
+                    datagrams.add(cx, from, &head);
+                }
+                continue;
+            }
             let theirs = (request.history, request.version);
             if sent.iter().any(|sent| sent.answered.get(request.member) == Some(&theirs)) {
                 continue;
@@ -125,7 +136,7 @@ impl Answers {
             let bytes_due = sent.len as f64 * RELAY_CHECK.div_duration_f64(time_limit);
             if is_check_due && (sent.transfer.acknowledged() as f64) < bytes_due {
                 sent.transfer.cancel();
-                let heads = sent.answered.keys().filter_map(|it| Some(store.get(it)?.head(it)));
+                let heads = sent.answered.keys().filter_map(|it| store.head(it));
                 send(cx, &sent.to, &Frame::Items(None, heads.collect()).encode());
                 self.cancelled.truncate(MAX_ANSWERS - 1);
                 self.cancelled.push_front((sent.to.clone(), sent.answered.clone()));

@@ -110,15 +110,13 @@ impl Broadcast {
             };
             let children = self.tree.children(duty.reach);
             let is_same_history = replica.stamp.history == duty.stamp.history;
-            let mut item = match duty.base {
-                Some(base) if is_same_history && !children.is_empty() => {
-                    replica.item_since(member, base)
-                }
-                _ => replica.head(member),
+            let has_changes = is_same_history && !children.is_empty() && !store.is_partial(member);
+            let changes =
+                duty.base.filter(|_| has_changes).map(|it| replica.item_since(member, it));
+            let item = match changes {
+                Some(item) if Datagrams::fits(cx, &item) => item,
+                _ => replica.stamp.head(member, store.whole_size(member)),
             };
-            if !Datagrams::fits(cx, &item) {
-                item = replica.head(member);
-            }
             by_depth.add(cx, children, item);
             false
         });

@@ -22,7 +22,15 @@ pub(crate) enum Freshness {
     Current,
     /// See [`Copies::is_awaited`].
     Awaited,
+    /// Only the reserved keys are current, because the others lack room.
+    Partial,
     Stale,
+}
+
+impl Freshness {
+    fn is_stale(self) -> bool {
+        matches!(self, Self::Partial | Self::Stale)
+    }
 }
 
 /// The changes from one version of a member's data to a later one.
@@ -58,13 +66,20 @@ impl Copies {
     /// part of it has arrived for ten seconds, or it is above a [limit](crate::Limits). The node may
     /// have no data of that member at all.
     pub fn is_stale(&self, member: &str) -> bool {
+        self.freshness(member).is_stale()
+    }
+
+    /// Like [`is_stale`](Self::is_stale), for the keys that begin with `swim.`. These stay current
+    /// while only the member's other keys lack room.
+    #[doc(hidden)]
+    pub fn has_stale_reserved_keys(&self, member: &str) -> bool {
         self.freshness(member) == Freshness::Stale
     }
 
     /// Returns the members whose data [is stale](Self::is_stale), sorted by name. Some may have died
     /// or left since.
     pub fn stale(&self) -> impl Iterator<Item = &str> {
-        self.behind.iter().filter(|(_, it)| *it == Freshness::Stale).map(|(member, _)| &**member)
+        self.behind.iter().filter(|(_, it)| it.is_stale()).map(|(member, _)| &**member)
     }
 
     /// Returns true if the last version of a member that has died or left is on its way, or the first
@@ -73,7 +88,7 @@ impl Copies {
         self.freshness(member) == Freshness::Awaited
     }
 
-    fn freshness(&self, member: &str) -> Freshness {
+    pub(crate) fn freshness(&self, member: &str) -> Freshness {
         let found = self.behind.search(|(name, _)| (**name).cmp(member));
         found.ok().and_then(|at| self.behind.get(at)).map_or(Freshness::Current, |(_, it)| *it)
     }
@@ -89,7 +104,7 @@ impl Copies {
             Err(at) => self.behind.insert(at, (member.into(), freshness)),
         }
         if let Ok(at) = self.search(member) {
-            self.snapshots.get_mut(at).1.is_stale = freshness == Freshness::Stale;
+            self.snapshots.get_mut(at).1.is_stale = freshness.is_stale();
         }
         true
     }

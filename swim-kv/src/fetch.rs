@@ -183,7 +183,7 @@ impl Fetcher {
         }
     }
 
-    /// Asks the owner at once, because the member that was asked is too slow for the answer.
+    /// Asks the owner at once, because the member that was asked is too slow or lacks keys.
     pub(crate) fn handle_decline(&mut self, member: &str, from: &MemberId, now: Instant) {
         let Some(want) = self.wants.get_mut(member) else { return };
         if want.asked.as_ref().is_some_and(|(asked, _)| asked == from) {
@@ -289,8 +289,8 @@ fn fetch(
     }
     let (mut requests, mut queued_bytes) = (Vec::new(), 0_u32);
     for (member, want) in wants {
-        let Stamp { history, version, .. } =
-            store.get(member).map(|it| it.stamp).unwrap_or_default();
+        let base = store.get(member).filter(|_| !store.needs_whole_map(cx, member, source));
+        let Stamp { history, version, .. } = base.map(|it| it.stamp).unwrap_or_default();
         let size = want.size.try_into().unwrap_or(u32::MAX);
         // A link shows that a long answer arrives, but not that many short ones wait in line.
         if history != want.stamp.history && !(has_link && want.is_long()) {

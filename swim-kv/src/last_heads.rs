@@ -43,8 +43,7 @@ impl LastHeads {
         let mut frame = Frame::Heads(Heads::default()).encode();
         let empty = frame.len();
         for member in self.leaves.iter().map(|(member, _)| member.as_str()) {
-            let head =
-                fetcher.wanted_head(member).or_else(|| Some(store.get(member)?.head(member)));
+            let head = fetcher.wanted_head(member).or_else(|| store.head(member));
             if let Some(head) = head.filter(|head| frame.len() + head.max_len() <= room) {
                 head.encode(&mut frame);
             }

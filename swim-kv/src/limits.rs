@@ -35,7 +35,9 @@ impl Limits {
     /// with `swim.`, such as those of services.
     ///
     /// Members can still exceed the limit, as when they write at the same moment. The copies of
-    /// members that have died or left are dropped then, and next the largest ones.
+    /// members that have died or left are dropped then. Next, the copies with the most ordinary keys
+    /// become [stale](crate::Copies::is_stale): those keys are old or missing, and only the reserved
+    /// ones stay current. Reserved keys are dropped only if they alone exceed the limit.
     #[must_use]
     pub fn in_all(self, bytes: usize) -> Self {
         Self { total: bytes, ..self }

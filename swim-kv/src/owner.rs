@@ -73,12 +73,12 @@ impl Owner {
         }
         let stamp = Stamp { version: stamp.version + 1, ..stamp };
         let after = before.apply(&changes, stamp.version);
-        let dropped = if is_restored {
-            store.find_room(cx, &name, after.size())?
+        let room = if is_restored {
+            store.find_room_for_restore(cx, &after)?
         } else {
             store.find_room_for_write(cx, fetcher.wanted_sizes(), &before, &changes)?
         };
-        store.make_room(dropped);
+        store.make_room(cx, room);
         // The batch does not name the keys that a prefix removes.
         for (key, _) in &changes {
             self.expiry.set(key, None);

@@ -126,6 +126,19 @@ impl Snapshot {
         self.size_after(changes.iter().filter(|(key, _)| !key.starts_with(RESERVED))) > self.size()
     }
 
+    /// Returns the bytes of the reserved keys. O(reserved keys).
+    pub(crate) fn reserved_size(&self) -> usize {
+        self.prefix(RESERVED).map(|(key, value)| size_of_entry(key, value)).sum()
+    }
+
+    /// Returns these ordinary keys with the reserved keys of `other`. The version changes only with
+    /// those.
+    pub(crate) fn with_reserved_keys_of(&self, other: &Self) -> Self {
+        let changes = other.changes_since(self, RESERVED);
+        let changes = Vec::from_iter(changes.iter().map(|it| (it.key(), it.value())));
+        if changes.is_empty() { self.clone() } else { self.apply(&changes, other.version) }
+    }
+
     /// Returns the map after changes that are sorted by key. It shares most memory with this one.
     pub(crate) fn apply(&self, changes: &[ChangeRef<'_>], version: u64) -> Self {
         debug_assert!(changes.is_sorted_by(|(key, _), (next, _)| key < next));

@@ -39,12 +39,18 @@ pub(crate) struct Row {
     pub(crate) member: Arc<str>,
     pub(crate) replica: Replica,
     is_settled: bool,
+    /// Whether the ordinary keys of the copy are old or gone.
+    pub(crate) is_partial: bool,
 }
 
 impl Row {
     /// Returns the part of this copy in the sums of a scope. An empty copy has the hash zero.
     fn hash(&self, scope: Scope) -> u64 {
-        if self.is_settled && scope == Scope::Unsettled { 0 } else { self.replica.stamp.hash() }
+        if self.is_settled && scope == Scope::Unsettled {
+            return 0;
+        }
+        // A partial copy differs from a whole one, so that comparisons bring the size of the map.
+        self.replica.stamp.hash().rotate_left(self.is_partial.into())
     }
 }
 
@@ -113,11 +119,26 @@ impl Table {
         Some(self.change_row(at, |row| change(&mut row.replica)))
     }
 
+    /// Like [`change`](Self::change), and notes whether the copy is partial afterwards.
+    pub(crate) fn change_keys(
+        &mut self,
+        member: &str,
+        is_partial: bool,
+        change: impl FnOnce(&mut Replica),
+    ) -> Option<Arc<str>> {
+        let at = self.search(member).ok()?;
+        Some(self.change_row(at, |row| {
+            row.is_partial = is_partial;
+            change(&mut row.replica);
+        }))
+    }
+
     /// Adds an empty copy, unless the member has one.
     pub(crate) fn add(&mut self, member: Arc<str>) {
         if let Err(at) = self.search(&member) {
             let (place, replica) = (Place::of(&member), Replica::default());
-            self.rows.insert(at, Row { place, member, replica, is_settled: false });
+            self.rows
+                .insert(at, Row { place, member, replica, is_settled: false, is_partial: false });
         }
     }
 

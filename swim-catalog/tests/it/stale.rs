@@ -9,6 +9,7 @@ use hickory_proto::rr::{Name, RecordType};
 use swim_catalog::dns::{Carrier, Responder};
 use swim_catalog::{Catalog, Service, Status, consul};
 use swim_cluster::Node;
+use swim_cluster::kv::Limits;
 use swim_cluster::swim_transport::{Direction, Faulty, Network, Protocol};
 use tokio::time::sleep;
 use tower_service::Service as _;
@@ -130,4 +131,26 @@ async fn orderly_stop_changes_no_answer() {
         assert!(!catalog.summary().stale && !is_stale_in_dns(catalog, "web"));
         assert_eq!(catalog.checks("web")[0].status, Status::Passing);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn services_stay_current_beside_too_many_keys() {
+    let (network, mut nodes, mut catalogs) = (Network::new(), Vec::new(), Vec::new());
+    for number in 1..=3 {
+        let builder = Node::builder().name(format!("n{number}")).join([address(1).to_string()]);
+        let builder = builder.kv(Limits::default().in_all(50_000));
+        let builder = builder.initial_keys([("k", vec![0; 30_000])]);
+        let node = builder.transport(network.bind(address(number)).unwrap()).spawn().await.unwrap();
+        let catalog = Catalog::start(&node, None).await;
+        catalog.register(Service::new("web", 80)).await.unwrap();
+        catalogs.push(catalog);
+        nodes.push(node);
+    }
+    sleep(40 * SECOND).await;
+    let asked = &catalogs[0];
+    assert_eq!(nodes[0].kv().stale_members(), ["n2", "n3"]);
+    assert_eq!(healthy(asked), ["n1", "n2", "n3"]);
+    assert!(!is_stale_in_dns(asked, "web") && !is_stale_in_dns(asked, "unknown"));
+    catalogs[2].set_maintenance("web", true).await.unwrap();
+    assert!(until(|| healthy(asked) == ["n1", "n2"]).await < 2 * SECOND);
 }

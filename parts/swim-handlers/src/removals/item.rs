@@ -62,7 +62,11 @@ impl Item {
     /// Returns false if it exists, or if the latest keys of its member are unknown.
     pub(super) fn is_removed(&self, members: &Members, copies: &Copies) -> bool {
         let Name { member, id, service } = &self.name;
-        if copies.is_stale(member) {
+        let is_stale = match service {
+            Some(_) => copies.has_stale_reserved_keys(member),
+            None => copies.is_stale(member),
+        };
+        if is_stale {
             return false;
         }
         let Some(keys) = copies.of(member) else { return true };

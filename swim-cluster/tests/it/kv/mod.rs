@@ -10,4 +10,5 @@ mod members;
 mod model;
 mod restarts;
 mod synced;
+mod total_limit;
 mod zones;
