@@ -31,7 +31,7 @@ use crate::command::Surroundings;
 use crate::filter::Input;
 use crate::journal::Journal;
 use crate::missed::MissedEvents;
-use crate::reaps::Reaps;
+use crate::reaps::{self, Reaps};
 use crate::removals::{self, KnownItems};
 use crate::restart::{self, KnownMembers, informed};
 use crate::runner::Runner;
@@ -125,11 +125,12 @@ impl Dispatcher {
         };
         let known = KnownMembers::new(file(restart::FILE, Readers::OwnerInPlace));
         let items = KnownItems::new(file(removals::FILE, Readers::Owner));
+        let reaps = Reaps::new(surroundings.failed_retention, file(reaps::FILE, Readers::Owner));
         let journal = Journal::new(&surroundings.node, surroundings.data_dir.as_deref());
         let surroundings = Arc::new(surroundings);
         Self {
             lasting_keys: None,
-            reaps: Reaps::new(surroundings.failed_retention),
+            reaps,
             surroundings,
             missed: MissedEvents::new(Arc::clone(&status)),
             status,
@@ -157,6 +158,7 @@ impl Dispatcher {
         let node = self.surroundings.node.clone();
         let mut former_members = pin!(self.known.read(node.clone()));
         let mut former_items = pin!(self.items.read());
+        let mut former_reaps = pin!(self.reaps.read());
         let mut members_known = pin!(informed(node.clone(), |it| !it.members.awaits_members()));
         let mut fetched = pin!(informed(node.clone(), |it| it.progress.is_settled));
         let mut views = node.kv().views();
@@ -215,6 +217,9 @@ impl Dispatcher {
                     let runners = &self.runners;
                     self.items.restore(stored, |it| runners.iter().any(|r| r.handler.matches(it)));
                 }
+                stored = &mut former_reaps, if !self.reaps.is_restored() => {
+                    self.reaps.restore(stored);
+                }
                 () = &mut fetched, if !is_fetched => {
                     is_fetched = true;
                     saves.reset_immediately();
@@ -240,6 +245,9 @@ impl Dispatcher {
                     self.dispatch_due();
                 }
                 _ = saves.tick(), if !self.runners.is_empty() => {
+                    if is_fetched && is_compared {
+                        self.reaps.resume(&node.members());
+                    }
                     self.reap_pruned().await;
                     if is_fetched {
                         self.items.removals(&node).into_iter().for_each(|it| self.dispatch(it));
@@ -247,6 +255,7 @@ impl Dispatcher {
                     self.settle();
                     self.known.save();
                     self.items.save();
+                    self.reaps.save();
                     let has_waiting = self.runners.iter().any(|it| it.queue.others.has_events());
                     self.journal.iter_mut().for_each(|it| it.tick(has_waiting));
                     // A full queue can add retries without the end of a command.
@@ -273,6 +282,7 @@ impl Dispatcher {
     fn settle(&mut self) {
         if self.runners.iter().all(|runner| runner.queue.turn().is_none()) {
             self.known.settle();
+            self.reaps.settle();
             self.items.settle(|name| self.runners.iter().any(|it| it.retries.has(name)));
         }
     }

@@ -29,6 +29,32 @@ fn reap_follows_a_leave_after_failed_retention() {
 }
 
 #[test]
+fn restart_keeps_the_reaps_of_absent_members() {
+    let place = directory("handler-reap-restart");
+    let seed = Agent::start("seed", &[]);
+    let join = format!("--join={}", seed.gossip);
+    let data = format!("--data-dir={}", place.join("data").display());
+    let web = |name| Agent::start(name, &[&join, &format!("--meta=is={name}")]);
+    let mut agent = watcher("a", &place, "24h", &[&join, &data]);
+    let leavers = ["web1", "web2"].map(web);
+    agent.until_states("a:alive seed:alive web1:alive web2:alive");
+    for mut leaver in leavers {
+        leaver.ok(&["leave"]);
+        leaver.process.wait();
+    }
+    let stored = || read(&place.join("data/handlers.reaps.jsonl"));
+    until("both are stored", || stored().lines().count() == 2);
+    agent.process.kill();
+
+    let _returned = web("web2");
+    until("it is back", || seed.members()["web2"]["state"] == "alive");
+    let _agent = watcher("a", &place, "1s", &[&join, &data]);
+    until("no reap waits", || stored().is_empty());
+    let log = read(&place.join("a"));
+    assert!(log.contains("member-reap is=web1") && !log.contains("member-reap is=web2"), "{log}");
+}
+
+#[test]
 fn prune_reaps_a_member_without_a_tombstone() {
     let place = directory("handler-late-prune");
     let a = watcher("a", &place, "24h", &[]);

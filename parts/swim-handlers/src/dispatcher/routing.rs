@@ -11,7 +11,6 @@ use super::Dispatcher;
 use crate::answer::Answer;
 use crate::filter::Input;
 use crate::queue::max_commands;
-use crate::reaps::Reaps;
 use crate::runner::Runner;
 use crate::trigger::{MemberChange, Trigger};
 
@@ -45,7 +44,7 @@ impl Dispatcher {
 
     /// Notes the listed members, because events are not followed while there are no handlers.
     pub(super) fn catch_up_with_members(&mut self) {
-        self.reaps = Reaps::new(self.surroundings.failed_retention);
+        self.reaps.clear();
         let members = self.surroundings.node.members();
         let listed = members.views().iter().chain(members.views().failed());
         for member in listed.filter(|it| it.name() != members.local().name) {

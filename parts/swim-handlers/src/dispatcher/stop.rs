@@ -76,6 +76,7 @@ impl Dispatcher {
         }
         self.known.save();
         self.items.save();
+        self.reaps.save();
         let is_long = *patience.borrow() == Patience::Long
             && !self.running.iter().all(Command::is_for_member_event);
         let is_killed = |command: &&Command| !is_long || command.is_for_member_event();
@@ -105,7 +106,7 @@ impl Dispatcher {
         while let Some(ended) = self.commands.join_next().await {
             self.finish(ended.ok());
         }
-        tokio::join!(self.known.flush(), self.items.flush());
+        tokio::join!(self.known.flush(), self.items.flush(), self.reaps.flush());
     }
 
     /// Returns the script and the event of each running command for a user event or a query.
