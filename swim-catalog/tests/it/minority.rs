@@ -260,3 +260,50 @@ async fn restart_of_a_minority_keeps_its_mark() {
         until(|| running.iter().all(|it| !it.catalog.summary().stale)).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn restart_into_a_partition_denies_no_service() {
+    let (mut hosts, [seed, mut near, _far @ ..]) =
+        Hosts::cluster::<4>("restart-into-partition", 5 * SECOND).await;
+    near.catalog.save().await.unwrap();
+    near.stop().await;
+    split(&hosts.network, 2, 4);
+    until(|| seed.catalog.summary().lost == 2).await;
+    for _ in 0..2 {
+        near = hosts.start(2).await;
+        for _ in 0..600 {
+            assert_eq!(code(&near.catalog, "n3.service.swim."), ServFail);
+            sleep(SECOND / 20).await;
+        }
+        assert_eq!(near.catalog.lost(), seed.catalog.lost());
+        assert_eq!(code(&near.catalog, "unknown.service.swim."), NXDomain);
+        near.catalog.save().await.unwrap();
+        near.stop().await;
+    }
+
+    // The last survivor gives clients none of these instances.
+    seed.stop().await;
+    let near = hosts.start(2).await;
+    near.node.set_seeds(Vec::<String>::new()).await.unwrap();
+    near.seconds_until_lists().await;
+    assert!(near.catalog.choose("n3").is_empty());
+
+    hosts.network.heal_all();
+    near.node.join(vec![address(3).to_string()]).await.unwrap();
+    until(|| code(&near.catalog, "n3.service.swim.") == NoError).await;
+    assert!(near.catalog.lost().iter().all(|it| it.member == "n1"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn killed_minority_denies_no_service() {
+    let (mut hosts, [seed, near, _far @ ..]) =
+        Hosts::cluster::<4>("killed-minority", 5 * SECOND).await;
+    sleep(20 * SECOND).await;
+    tokio::join!(seed.stop(), near.stop());
+    split(&hosts.network, 2, 4);
+    for host in &[hosts.start(1).await, hosts.start(2).await] {
+        host.seconds_until_lists().await;
+        sleep(700 * SECOND).await;
+        assert_eq!(code(&host.catalog, "n3.service.swim."), ServFail);
+    }
+}
