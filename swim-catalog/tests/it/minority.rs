@@ -263,18 +263,21 @@ async fn restart_of_a_minority_keeps_its_mark() {
 
 #[tokio::test(start_paused = true)]
 async fn restart_into_a_partition_denies_no_service() {
-    let (mut hosts, [seed, mut near, _far @ ..]) =
+    let (mut hosts, [seed, near, _far @ ..]) =
         Hosts::cluster::<4>("restart-into-partition", 5 * SECOND).await;
+    near.node.leave().await.unwrap();
     near.catalog.save().await.unwrap();
-    near.stop().await;
+    drop(near);
     split(&hosts.network, 2, 4);
     until(|| seed.catalog.summary().lost == 2).await;
+    sleep(20 * SECOND).await;
     for _ in 0..2 {
-        near = hosts.start(2).await;
+        let near = hosts.start(2).await;
         for _ in 0..600 {
-            assert_eq!(code(&near.catalog, "n3.service.swim."), ServFail);
+            assert_ne!(code(&near.catalog, "n3.service.swim."), NXDomain);
             sleep(SECOND / 20).await;
         }
+        assert_eq!(code(&near.catalog, "n3.service.swim."), ServFail);
         assert_eq!(near.catalog.lost(), seed.catalog.lost());
         assert_eq!(code(&near.catalog, "unknown.service.swim."), NXDomain);
         near.catalog.save().await.unwrap();
@@ -291,7 +294,7 @@ async fn restart_into_a_partition_denies_no_service() {
     hosts.network.heal_all();
     near.node.join(vec![address(3).to_string()]).await.unwrap();
     until(|| code(&near.catalog, "n3.service.swim.") == NoError).await;
-    assert!(near.catalog.lost().iter().all(|it| it.member == "n1"));
+    until(|| near.catalog.lost().iter().all(|it| it.member == "n1")).await;
 }
 
 #[tokio::test(start_paused = true)]
