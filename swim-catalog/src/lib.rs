@@ -46,6 +46,7 @@ mod deploy_record;
 pub mod dns;
 mod echo;
 mod error;
+mod hash;
 mod instance;
 mod labels;
 mod local;

@@ -14,11 +14,11 @@ use swim_cluster::{MemberState, MemberView, Members};
 use swim_util::json::JsonText;
 use swim_util::right::Grant;
 
+use crate::hash::fnv1a;
 use crate::instance::InstanceInfo;
 use crate::service::MAINTENANCE_CHECK;
 use crate::status::Status;
 use crate::tagged_address::TaggedAddress;
-use crate::view::member_versions::fnv1a;
 
 /// Begins the ID of the combined check of an instance. The ID of the instance follows.
 pub(super) const COMBINED_CHECK: &str = "service:";

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::hash::fnv1a;
+
 #[derive(Debug)]
 pub(crate) struct MemberVersions {
     listed: BTreeMap<u128, u64>,
@@ -52,10 +54,4 @@ pub(crate) fn parse_id(text: &str) -> Option<u128> {
     const ID_BYTES: usize = 36;
     let digits = (text.len() == ID_BYTES).then(|| text.replace('-', ""))?;
     u128::from_str_radix(&digits, 16).ok()
-}
-
-pub(crate) fn fnv1a(text: &str) -> u128 {
-    const PRIME: u128 = 0x0100_0000_0000_0000_0000_013b;
-    let step = |hash: u128, byte| (hash ^ u128::from(byte)).wrapping_mul(PRIME);
-    text.bytes().fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, step)
 }

@@ -9,8 +9,8 @@ use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
 use crate::echo::Echo;
+use crate::hash::fnv1a;
 use crate::service::Service;
-use crate::view::member_versions::fnv1a;
 
 /// The key at the top of the file. It has a list of pairs, like the reasons of maintenance.
 const KEY: &str = "consul_fields";
