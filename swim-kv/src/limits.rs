@@ -35,9 +35,10 @@ impl Limits {
     /// with `swim.`, such as those of services.
     ///
     /// Members can still exceed the limit, as when they write at the same moment. The copies of
-    /// members that have died or left are dropped then. Next, the copies with the most ordinary keys
-    /// become [stale](crate::Copies::is_stale): those keys are old or missing, and only the reserved
-    /// ones stay current. Reserved keys are dropped only if they alone exceed the limit.
+    /// members that have died or left are dropped then. Next, the copies with the most ordinary
+    /// keys become [stale](crate::Copies::is_stale): those keys are old or missing, and only the
+    /// reserved ones stay current. Reserved keys are dropped only if they and this node's own keys
+    /// exceed the limit.
     #[must_use]
     pub fn in_all(self, bytes: usize) -> Self {
         Self { total: bytes, ..self }

@@ -173,8 +173,8 @@ pub trait Transport: Send + Sync + 'static {
         self.send_to(to, datagram)
     }
 
-    /// Returns true if this transport uses a network, and neither encrypts nor authenticates. A node
-    /// without keys then stays on loopback, unless it allows plaintext.
+    /// Returns true if this transport uses a network, and neither encrypts nor authenticates. A
+    /// node without keys then stays on loopback, unless it allows plaintext.
     ///
     /// The default returns false: the node uses this transport on any address.
     fn is_plaintext(&self) -> bool {

@@ -13,6 +13,7 @@ use std::{fs, io};
 use swim_cluster::Node;
 use swim_cluster::internal::file::{self, Readers};
 use swim_cluster::internal::{Arrival, BackgroundFile, Contents, DataDir, IdleDirectory};
+use swim_cluster::state::StateError;
 use swim_cluster::swim_transport::internal::{blocking, boxed};
 use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
@@ -117,7 +118,10 @@ fn find_former(
     for sibling in if_present(fs::read_dir(own.with_file_name("")))?.into_iter().flatten() {
         let path = sibling?.path();
         if if_present(file::read(&path.join(MARK_FILE), 1))?.is_some_and(|it| it == mark) {
-            idle.extend(IdleDirectory::lock(&path).ok());
+            match IdleDirectory::lock(&path) {
+                Err(StateError::Io { source, .. }) => _ = if_present(Err::<(), _>(source))?,
+                locked => idle.extend(locked.ok()),
+            }
         }
     }
     let why = match &idle[..] {

@@ -234,6 +234,11 @@ fn fresh_invitation_undoes_an_unrecognized_old_one() {
     succeeded(&host.accept(&old, &["--replace"]));
     let has_current_key = || host.read("keyring").contains(&first.read("keyring"));
     assert!(!has_current_key());
+    // Without the mark, the host has met a member with that key, as after an aborted rotation.
+    let (mark, fresh) = (host.0.join("keyring.invited"), first.invitation());
+    fs::remove_file(&mark).unwrap();
+    succeeded(&host.unchanged(|it| it.accept(&fresh, &["--replace"])));
+    fs::write(mark, "").unwrap();
     succeeded(&host.accept(&first.invitation(), &["--replace"]));
     assert!(has_current_key());
     succeeded(&host.unchanged(|it| it.accept(&old, &["--replace"])));

@@ -512,9 +512,9 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// Sets whether the node and other members watch each other. Default: true, if the transport
     /// [reports crashes](swim_transport::Transport::reports_crashes) or has a port for watches.
     ///
-    /// Turn it off behind a proxy that keeps the source IP, unless it connects to a loopback address
-    /// on Linux. Its restart would look like a crash. A real crash is then reported after the
-    /// [tolerated pause](Self::tolerate_pause).
+    /// Turn it off behind a proxy that keeps the source IP, unless it connects to a loopback
+    /// address on Linux. Its restart would look like a crash. A real crash is then reported after
+    /// the [tolerated pause](Self::tolerate_pause).
     pub fn crash_evidence(mut self, is_used: bool) -> Self {
         self.settings.core.crash_evidence = is_used;
         self

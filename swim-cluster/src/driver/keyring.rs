@@ -23,9 +23,15 @@ impl Driver {
         self
     }
 
+    /// Returns true if this node is alone, or misses half of its members since its restart.
+    /// Otherwise a peer with another key is the odd one, and following it would split the cluster.
+    fn is_cut_off(&self) -> bool {
+        self.core.members().live_count() <= self.core.status(now()).members_missing.count.max(1)
+    }
+
     /// Tries the keys of an unfinished rotation with a peer that cannot read this node's packets.
     pub(super) fn try_next_keys(&mut self, peer: SocketAddr) {
-        let Some(keys) = &self.context.keys else { return };
+        let Some(keys) = self.context.keys.as_ref().filter(|_| self.is_cut_off()) else { return };
         for id in keys.next_keys().into_iter().rev() {
             self.core.try_key(now(), peer, id);
         }
@@ -33,7 +39,7 @@ impl Driver {
 
     /// Changes to a key that this peer uses, and then joins again.
     pub(super) fn catch_up_with_rotation(&self, peer: SocketAddr, id: KeyId) {
-        let Some(keys) = &self.context.keys else { return };
+        let Some(keys) = self.context.keys.as_ref().filter(|_| self.is_cut_off()) else { return };
         let (keys, inputs) = (Arc::clone(keys), self.inputs.clone());
         let change = async move {
             if keys.catch_up(id, peer).await {

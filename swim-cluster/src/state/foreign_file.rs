@@ -42,6 +42,7 @@ pub(super) fn copy(path: &Path) -> io::Result<()> {
 pub(super) fn advice(names: &str) -> String {
     format!(
         "files that were put there while the agent ran are not applied, and are kept as {names}: \
-         delete them, or stop the agent, remove .replaced from their names, and start it"
+         delete them, or stop the agent, remove .replaced from their names, and start it, which \
+         discards all changes since"
     )
 }

@@ -22,6 +22,8 @@ const ANSWER_TIME: Duration = Duration::from_secs(3);
 pub(super) struct KeyRecord {
     stored: Option<u32>,
     at_start: u32,
+    /// A key that has replaced the stored one without a rotation. The next start checks it.
+    unconfirmed: Option<u32>,
     /// `None` if the key is unchanged, and once the node has been ready.
     check: Option<Box<KeyCheck>>,
 }
@@ -61,7 +63,7 @@ impl KeyRecord {
                 has_changed: false,
             })
         });
-        Some(Self { stored: stored.key_id, at_start, check })
+        Some(Self { stored: stored.key_id, at_start, unconfirmed: None, check })
     }
 
     pub(super) fn is_checking(&self) -> bool {
@@ -162,8 +164,8 @@ impl Joiner {
         }
     }
 
-    /// Stores the ID of the primary key once this node has a member with it, and after each change
-    /// at run time. A key that is still being checked is not stored.
+    /// Stores the ID of the primary key once this node has a member with it, and after each
+    /// rotation. A key that is still being checked is not stored.
     pub(crate) fn store_key_id(&mut self, env: &mut Env) {
         let (Some(record), Some(id)) = (&mut self.key_record, env.encryption.key_id()) else {
             return;
@@ -172,7 +174,16 @@ impl Joiner {
             // A reload may have brought the former key back.
             record.check = None;
             self.rejoin.asks_missing = false;
-        } else if record.check.is_none() && (id != record.at_start || !env.is_single_node()) {
+        } else if record.check.is_none()
+            && record.unconfirmed != Some(id)
+            && (id != record.at_start || !env.is_single_node())
+        {
+            // In a rotation, the former key stays for a while.
+            let is_gone = |former| !env.encryption.has_key(former);
+            if id != record.at_start && record.stored.is_some_and(is_gone) {
+                record.unconfirmed = Some(id);
+                return;
+            }
             record.stored = Some(id);
             env.store(Change::KeyId(id));
         }

@@ -25,7 +25,9 @@ pub(super) fn invited_keys(
     let cluster = Declared::read(&[folders.config()]).ok().and_then(|it| it.cluster);
     let is_moving = cluster.is_some_and(|it| it != invitation.cluster);
     let history = if is_moving { KeyHistory::default() } else { read_history(path)? };
-    if let Some(keys) = merge(&invitation.keys, &invitation.former_keys, held, &history) {
+    // A cluster can return to a former key. So only a key that no member has accepted is in doubt.
+    let former = if invitation_mark(path).exists() { &invitation.former_keys[..] } else { &[] };
+    if let Some(keys) = merge(&invitation.keys, former, held, &history) {
         // The history may lack old keys, and a cluster may have returned to a former one.
         let primary = keys.primary().id();
         let is_unknown_change = held.is_some_and(|it| it.primary().id() != primary)

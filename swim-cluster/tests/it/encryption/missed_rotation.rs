@@ -131,3 +131,33 @@ async fn refusal_of_both_keys_changes_nothing() {
     hosts.start(2).await.joined_within(MINUTE).await.unwrap_err();
     assert_eq!(hosts.primary(2), old.id());
 }
+
+#[tokio::test(start_paused = true)]
+async fn cluster_does_not_follow_one_early_host() {
+    let (old, new) = (new_key(), new_key());
+    let (hosts, nodes) = Hosts::running(&old, 5).await;
+    for (number, node) in (1..=2).zip(&nodes) {
+        hosts.write(number, &[&old, &new]);
+        node.reload_keys(Mode::Require).await.unwrap();
+    }
+    nodes[4].stop_for_restart().await.unwrap();
+    hosts.write(5, &[&new]);
+    hosts.start(5).await.joined_within(MINUTE).await.unwrap_err();
+    assert!((1..=4).all(|number| hosts.primary(number) == old.id()));
+    alive(&nodes[0], 4).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn reloaded_wrong_key_is_checked_at_restart() {
+    let wrong = new_key();
+    let (hosts, nodes) = Hosts::running(&new_key(), 5).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    for (number, node) in (1..=2).zip(&nodes) {
+        hosts.write(number, &[&wrong]);
+        node.reload_keys(Mode::Require).await.unwrap();
+        node.stop_for_restart().await.unwrap();
+    }
+    let restarted = [hosts.start(1).await, hosts.start(2).await];
+    restarted[1].joined_within(MINUTE).await.unwrap_err();
+    assert_eq!(restarted[0].members().live_count(), 2);
+}

@@ -49,6 +49,10 @@ impl Encryption {
         None
     }
 
+    pub(crate) fn has_key(&self, _: u32) -> bool {
+        false
+    }
+
     pub(crate) fn overhead(&self) -> usize {
         0
     }

@@ -51,6 +51,11 @@ impl Encryption {
         self.0.as_ref().map(|seal| seal.primary_id().to_u32())
     }
 
+    /// Returns true if the keyring has the key with this ID.
+    pub(crate) fn has_key(&self, id: u32) -> bool {
+        self.0.as_ref().is_some_and(|seal| seal.keyring().keys().any(|it| it.id().to_u32() == id))
+    }
+
     /// Returns the bytes of each packet that are reserved for encryption. A node with a keyring may
     /// start to encrypt at any time.
     pub(crate) fn overhead(&self) -> usize {
