@@ -156,7 +156,12 @@ fn backup_over_a_running_agent_is_kept() {
     for file in files {
         fs::rename(backup.join(file), data.join(file)).unwrap();
     }
-    until("both are kept", || files.iter().all(|it| kept(it).exists() && data.join(it).exists()));
+    // A kept file stays at its path too, until the agent has written its own.
+    let is_rewritten = |file: &&str| {
+        let (backup, own) = (fs::read(kept(file)), fs::read(data.join(file)));
+        backup.is_ok_and(|backup| own.is_ok_and(|own| own != backup))
+    };
+    until("both are kept", || files.iter().all(is_rewritten));
     drop(agent);
 
     let agent = start();
