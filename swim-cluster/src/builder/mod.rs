@@ -138,7 +138,7 @@ impl Default for NodeBuilder {
     /// UDP and TCP with the protobuf wire format.
     fn default() -> Self {
         let mut core = Config::new("", (Ipv4Addr::UNSPECIFIED, DEFAULT_PORT).into(), UNIX_EPOCH);
-        (core.requests, core.links) = (true, true);
+        (core.requests, core.links, core.has_groups) = (true, true, true);
         let settings = Settings {
             name: None,
             bind: Bind::Chosen(Scope::Unset, DEFAULT_PORT),

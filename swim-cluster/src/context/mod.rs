@@ -45,8 +45,8 @@ pub(crate) struct NodeContext {
     pub(crate) event_record: Option<EventRecord>,
     /// The turn among the callers that wait for room for an event.
     pub(crate) event_senders: tokio::sync::Mutex<()>,
-    /// Changes when members drop requests that this node handles.
-    pub(crate) dropped_requests: tokio::sync::watch::Sender<()>,
+    /// Changes when members drop requests that this node handles. The first handler creates it.
+    pub(crate) dropped_requests: OnceLock<tokio::sync::watch::Sender<()>>,
     pub(crate) group_calls: Mutex<GroupCalls>,
     pub(crate) allow: Vec<Subnet>,
     pub(crate) max_members: usize,

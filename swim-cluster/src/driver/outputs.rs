@@ -63,7 +63,11 @@ impl Driver {
             Event::Reply(id, reply) => queries.handle_reply(id, reply),
             Event::RelayedAck(id, member) => queries.handle_relayed_ack(id, member),
             Event::Request(request) => self.requests.dispatch(core, request, now()),
-            Event::RequestsDropped => self.context.dropped_requests.send_replace(()),
+            Event::RequestsDropped => {
+                if let Some(handlers) = self.context.dropped_requests.get() {
+                    handlers.send_replace(());
+                }
+            }
             Event::Response(id, result) => self.requests.end(id, result),
             Event::CloseWatch(id) => self.streams.close_watch(id),
             Event::LookUp(seeds) => self.look_up(seeds),

@@ -286,7 +286,7 @@ async fn assemble(
         data_dir,
         event_record,
         event_senders: tokio::sync::Mutex::default(),
-        dropped_requests: tokio::sync::watch::Sender::new(()),
+        dropped_requests: OnceLock::new(),
         group_calls: Mutex::default(),
         allow: config.allow.clone(),
         max_members: config.max_members,

@@ -33,7 +33,6 @@ fn assert_views_equal_infos(members: &Members) {
 fn in_protocol(node: &NodeCore) -> Vec<Record> {
     let record = |mut it: Member| {
         it.metadata.remove(Member::TERM);
-        it.metadata.remove(Member::EXTENSIONS);
         (it.id.0, it.address, it.state, it.incarnation, it.metadata.into_iter().collect())
     };
     let mut all: Vec<Record> =
