@@ -9,10 +9,14 @@ use swim_cluster::keys::{KeyId, write_private};
 use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 
-/// Records the primary key of the start once the node has met a member. Until then it may be wrong,
-/// and `swim init` must be able to restore the former one.
+/// Records the primary key of the start once the node has met a member, and is ready. Until then it
+/// may be wrong, and `swim init` must be able to restore the former one.
 pub(super) async fn confirm(node: Node, keyring: PathBuf, primary: KeyId) {
     if node.watch().wait_for(|members| members.live_count() > 1).await.is_err() {
+        return;
+    }
+    // That member may have got the same wrong key.
+    if node.joined().await.is_err() {
         return;
     }
     let recorded = blocking::try_spawn(&Handle::current(), move || record(&keyring, primary));

@@ -57,8 +57,13 @@ impl Host {
     }
 
     fn start(&self, name: &str) -> Agent {
+        self.start_with(name, &[])
+    }
+
+    fn start_with(&self, name: &str, args: &[&str]) -> Agent {
         let mut command = swim(&["agent", "--config"]);
         command.arg(self.0.join("swim.toml")).args(["--name", name, "--http-addr=127.0.0.1:0"]);
+        command.args(args);
         Agent::of(name, command)
     }
 
@@ -214,6 +219,36 @@ fn key_replaced_by_file_counts_once_it_works() {
     let _agents = (first.start("a"), host.start("b"));
     until("the new key is recorded", || host.read("keyring.history").lines().count() == 3);
     assert!(stderr(&host.unchanged(replace)).contains("the keyring stays"));
+}
+
+#[test]
+#[cfg(unix)]
+fn invitation_repairs_hosts_that_share_a_wrong_key() {
+    let first = Host::first("shared-wrong", free_port());
+    let hosts = ["b", "c", "d"].map(|name| (name, Host::new(&format!("shared-wrong-{name}"))));
+    let start = |(name, host): &(&str, Host)| {
+        host.start_with(name, &["--data-dir", host.0.join("data").to_str().unwrap()])
+    };
+    let (invitation, _first) = (first.invitation(), first.start("a"));
+    let agents = hosts.each_ref().map(|host| {
+        succeeded(&host.1.accept(&invitation, &[&format!("--bind=127.0.0.1:{}", free_port())]));
+        start(host)
+    });
+    agents.iter().for_each(|it| it.until_states("a:alive b:alive c:alive d:alive"));
+    let ([_second, others @ ..], wrong) = (agents, succeeded(&run(&["keygen"])));
+    for (mut agent, (_, host)) in others.into_iter().zip(&hosts[1..]) {
+        agent.process.signal(Signal::TERM);
+        assert!(agent.process.wait().success());
+        fs::write(host.0.join("keyring"), &wrong).unwrap();
+    }
+    let restarted = [&hosts[1], &hosts[2]].map(start);
+    until("both have met", || {
+        restarted[0].members().get("d").is_some_and(|it| it["state"] == "alive")
+    });
+    until("the others reject it", || restarted[0].process.stderr().contains("cannot read"));
+    drop(restarted);
+    succeeded(&hosts[1].1.accept(&invitation, &["--replace"]));
+    assert!(hosts[1].1.read("keyring").contains(&first.read("keyring")));
 }
 
 /// Returns a first host whose key was replaced, and an invitation from before that.
