@@ -54,7 +54,7 @@ impl Group {
     /// Separates this group from all others. Only members that call with this name count, and a
     /// healthy leader keeps the lead when another member joins.
     ///
-    /// A node announces each call in its record. Eleven named sets of 1,024 shards or 16 named jobs
+    /// A node announces each call in its record. Eleven named sets of 1,024 shards or 15 named jobs
     /// fit beside the default [`metadata_limit`](crate::Options::metadata_limit), whatever the
     /// length of the names. A further call logs a warning, and gets no work until there is room.
     ///

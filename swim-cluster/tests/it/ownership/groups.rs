@@ -236,7 +236,7 @@ async fn count_of_most_members_prevails() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn sixteen_named_jobs_fit() {
+async fn fifteen_named_jobs_fit() {
     let node = spawn(&Network::new(), 1).await;
     let group = |number: usize| Group::of(1).named(number.to_string());
     for number in 0..20 {
@@ -244,10 +244,9 @@ async fn sixteen_named_jobs_fit() {
         tokio::spawn(async move { node.lead(group(number), pending).await });
     }
     sleep(20 * SECOND).await;
-    assert_eq!(
-        (0..20).filter(|it| node.watch_leader_of(group(*it)).current().is_leader).count(),
-        16
-    );
+    // Without the feature `kv`, the list of extensions leaves room for one more.
+    let leads = |it: &usize| node.watch_leader_of(group(*it)).current().is_leader;
+    assert_eq!((0..20).filter(leads).count(), if cfg!(feature = "kv") { 15 } else { 16 });
 }
 
 #[tokio::test(start_paused = true)]
