@@ -237,7 +237,7 @@ fn invitation_repairs_hosts_that_share_a_wrong_key() {
     agents.iter().for_each(|it| it.until_states("a:alive b:alive c:alive d:alive"));
     let ([_second, others @ ..], wrong) = (agents, succeeded(&run(&["keygen"])));
     for (mut agent, (_, host)) in others.into_iter().zip(&hosts[1..]) {
-        agent.process.signal(Signal::TERM);
+        agent.process.signal(rustix::process::Signal::TERM);
         assert!(agent.process.wait().success());
         fs::write(host.0.join("keyring"), &wrong).unwrap();
     }
