@@ -227,7 +227,7 @@ impl Tally {
 }
 
 /// Returns true if a member with both calls has two independent sets of shards. Without names, only
-/// their counts tell them apart.
+/// their counts distinguish them.
 fn are_two_sets(one: Call, other: Call) -> bool {
     one.name.is_none() && one.has_group_of(other) && one.count != other.count
 }

@@ -6,7 +6,7 @@ use super::records::Records;
 use super::{LOCAL, Members};
 use crate::members::member_view::MemberView;
 
-/// What a member counts for in a selection.
+/// The part of a member in a selection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
     /// It stays as it is.

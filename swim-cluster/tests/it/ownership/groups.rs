@@ -1,4 +1,4 @@
-//! Which members count in a group.
+//! The members that count in a group.
 
 use std::future::pending;
 
