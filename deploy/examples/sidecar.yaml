@@ -37,7 +37,7 @@ spec:
           lifecycle: {preStop: {sleep: {seconds: 10}}}
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
         - name: swim
-          image: registry.example/swim:0.12.0
+          image: registry.example/swim:0.13.0
           args:
             - agent
             - --cluster=swim.$(POD_NAMESPACE)
