@@ -3,6 +3,9 @@
 //! The protocol reaps a member within minutes, but Serf's scripts delete its data at that event. So
 //! handlers get it only after `failed_retention`. A departure is stored until the handlers have run
 //! for its reap. So a kill can repeat a reap, but does not skip it.
+//!
+//! A member may return, leave again and be dropped by the others, all while the agent is down. The
+//! agent cannot see that, so the reap then counts from the first departure.
 
 mod file;
 

@@ -152,7 +152,8 @@ impl StoredKeys {
     }
 
     /// Sets and removes keys, and returns a version that has all changes. They are on disk by then.
-    /// Ephemeral values end with the process. A call that is cancelled applies all changes or none.
+    /// Ephemeral values end with the process. After a restart without a leave, other members can
+    /// get their removal up to 15 s late. A call that is cancelled applies all changes or none.
     ///
     /// # Errors
     /// A limit is exceeded, the node has stopped, or the disk fails or hangs.

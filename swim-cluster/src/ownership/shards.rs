@@ -80,8 +80,12 @@ impl Shards {
         shard_of(key.as_ref(), self.count)
     }
 
-    /// Returns the member that owns a shard in this node's view. `None` if no member does, and
-    /// while this node must own nothing itself, as without a quorum.
+    /// Returns the member that owns a shard in this node's view. That also works in standby, and
+    /// for an [observer](Group::as_observer).
+    ///
+    /// Returns `None` if no member owns the shard, and while this node cannot know the owner. That
+    /// is so without a quorum, before the shards have started, with another count than the group's,
+    /// just after a pause of the process, and after the node's stop.
     pub fn owner(&self, id: u32) -> Option<Owner> {
         self.table.current().owner(id).cloned()
     }

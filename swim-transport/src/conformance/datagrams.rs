@@ -265,6 +265,6 @@ pub async fn paused_peer_blocks_no_others<T: Transport>(make: impl AsyncFn() -> 
             }
         }
     }
-    let claim = format!("{claim}: after a flood to a peer that does not receive");
+    let claim = format!("{claim}: peers must not share a send queue that one of them can fill");
     deliver(&claim, &sender, &healthy, &vec![2; usual], &mut buf).await;
 }

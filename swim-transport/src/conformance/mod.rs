@@ -149,11 +149,13 @@ async fn deliver_among<T: Transport>(
             return;
         }
     }
+    // A buffer that is not cleared makes each datagram look like another one.
+    let others = others.load(Relaxed);
+    let hint = if others > 0 { " Does `recv_from` clear its buffer?" } else { "" };
     panic!(
-        "{claim}: {} bytes did not arrive, sent {RESENDS} times. {} other datagrams did. Does \
-         `recv_from` clear its buffer?",
-        datagram.len(),
-        others.load(Relaxed)
+        "{claim}: {} bytes did not arrive, sent {RESENDS} times. {others} other datagrams \
+         did.{hint}",
+        datagram.len()
     );
 }
 

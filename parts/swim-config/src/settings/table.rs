@@ -289,7 +289,8 @@ pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
         /// Time until a member that died or left is removed from the member table. Until then, its
         /// entry stops old updates from bringing it back.
         tombstone_retention = millis() => tombstone_retention;
-        /// Largest datagram in bytes, 1,024 to 65,000.
+        /// Largest datagram in bytes, 1,046 to 65,000. With a lower `metadata_limit`, it can be as
+        /// low as 1,024.
         datagram_budget = number() => datagram_budget;
         /// Largest metadata of a member in bytes, at most `datagram_budget` minus 534.
         metadata_limit = number() => metadata_limit;
