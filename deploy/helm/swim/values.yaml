@@ -94,6 +94,3 @@ tolerations: []
 affinity: {}
 # Default: a StatefulSet prefers different nodes. The default labelSelector selects the agents.
 topologySpreadConstraints: []
-
-# Do not change this. Values that were reused since 0.8.0 lack it, and all later defaults.
-hasPodDefaults: true

@@ -56,17 +56,11 @@ prometheus.io/path: /metrics
 {{- mergeOverwrite $context (.Values.securityContext | default dict) | toYaml }}
 {{- end }}
 
-{{/*
---reuse-values keeps the defaults of the first installation, through any number of upgrades. Those
-of 0.8.0 lack the IDs, so they are repeated here. Otherwise the user has removed a missing ID.
-*/}}
+{{/* An empty or missing ID is left out, so that the platform can assign it. */}}
 {{- define "swim.podSecurityContext" -}}
 {{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
 {{- /* The agent would take files whose group was set anew for a restored backup. */}}
 {{- $_ := set $context "fsGroupChangePolicy" "OnRootMismatch" }}
-{{- if not .Values.hasPodDefaults }}
-{{- $context = merge $context (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) }}
-{{- end }}
 {{- range $key, $value := .Values.podSecurityContext }}
 {{- $_ := set $context $key $value }}
 {{- if or (kindIs "invalid" $value) (eq (toString $value) "") }}{{ $_ := unset $context $key }}{{ end }}
