@@ -5,8 +5,8 @@
     tools/scripts/transports.py [--nodes 32] [--kills 9] [--idle 60] [--steady 180]
 
 For each transport, N agents start at once. A silent host is an agent that is stopped by SIGSTOP.
-The idle agents are measured after the start, and again in the steady state. With QUIC, that state
-has a connection for each pair, so its row of handshakes must show 0.
+The idle agents are measured from 20 s after the join, and again in the steady state. With QUIC,
+`swim reachability` connects each pair before that, so its row of handshakes must show 0.
 Linux only; needs Python 3.11, iproute2 and nftables.
 """
 import argparse

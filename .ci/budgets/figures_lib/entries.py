@@ -20,6 +20,7 @@ from .sources import Command, Figure, sim
 
 Entries = Iterator[Passage | Budget]
 DETAILS = "docs/internals/measurements.md"
+BENCHES = "benches/README.md"
 PAPERS = "tools/sim/PAPERS.md"
 
 
@@ -329,9 +330,10 @@ def keys() -> Entries:
         yield Passage(after, [delivery.printed(f"copies of a {row}{it}") for it in columns])
     for row, loss in [("| without loss |", 0), ("| at 1 % loss |", 1), ("| at 10 % loss |", 10)]:
         lines = [f"queries among {size} at {loss} % loss" for size in (300, 1000)]
-        yield Passage(row, [delivery.printed(line + it) for it in columns for line in lines])
+        cells = [delivery.printed(line + it) for it in columns for line in lines]
+        yield Passage(row, cells, BENCHES)
     for after, kind in [("1,000 ends after", "burst"), ("median request takes", "steady request")]:
-        yield Passage(after, [delivery.printed(f"a {kind} takes # ms").divided_by(1_000)])
+        yield Passage(after, [delivery.printed(f"a {kind} takes # ms").divided_by(1_000)], BENCHES)
     for link in ("over 1 Mbit/s", "over 64 kbit/s"):
         time, sent = (
             delivery.printed(rf"{link} \| # s"),

@@ -9,6 +9,10 @@
 //! then joins through it and is measured, while members and instances change. The exit code is 1 if
 //! it misses a goal, or if its counts of members and instances are wrong at the end.
 //!
+//! When that agent fetches keys from a simulated member or compares lists with it, the seed answers
+//! in that member's place. No packet is encrypted or lost. Members have a zone and names of 46
+//! bytes. A tenth of the DNS questions are for a service with 5,000 instances.
+//!
 //! With `--bursts`, 10,000 members do not change. They send the agent their [`bursts`] when it joins,
 //! restarts after a crash, returns from a pause, and sends a query. That needs `ulimit -n` above
 //! their number.
