@@ -11,6 +11,7 @@ from lib.manual import block
 # A drop-in that hands the unit a token.
 CREDENTIAL = "[Service]\nLoadCredential=token:/etc/swim/operator.token\n"
 REFUSED = "/etc/swim/conf.d/refused.toml"
+PLAINTEXT = f"{DROP_INS}/allow-plaintext.conf"
 ENABLING_LINK = "/etc/systemd/system/multi-user.target.wants/swim.service"
 CHECKSUMS = "sha256sum /etc/swim/swim.toml /var/lib/swim/keyring"
 
@@ -77,10 +78,11 @@ def upgrade(site: Site) -> None:
 
 
 def refused_upgrade(site: Site) -> None:
-    """The package restarts no agent whose configuration is refused."""
+    """The package restarts no agent whose configuration is refused, and keeps a drop-in."""
     guest = site.guest
     site.install(packages.OLD)
     site.start_agent()
+    guest.write(PLAINTEXT, "[Service]\nEnvironment=SWIM_ALLOW_PLAINTEXT=true\n")
     guest.write(REFUSED, "no_such_setting = 1\n")
     process = site.unit("MainPID")
     guest.fails(install_command(guest, packages.NEW), "refused.toml:1")
@@ -89,5 +91,5 @@ def refused_upgrade(site: Site) -> None:
     guest.run(f"rm {REFUSED}; dpkg --configure swim")
     site.wait_for_join()
     guest.run(f"test /proc/{site.unit('MainPID')}/exe -ef /usr/bin/swim")
-    guest.run("dpkg --purge swim")
+    guest.run(f"test -e {PLAINTEXT}; dpkg --purge swim; test ! -e {PLAINTEXT}")
     site.erase()
