@@ -83,4 +83,8 @@ def lose_member(client: Client, c: Agent) -> None:
         lambda: client.json("getMember", path_parameters=name)["member"]["state"] == "dead",
     )
     client.json("getInfo")
+    past = {"since_ms": 3_600_000, "member": "c", "once": "true"}
+    assert '"died"' in client.text("streamEvents", query=past)
+    unknown = {"service": "misspelt", "once": "true"}
+    assert '"is_service_unknown":true' in client.text("streamEvents", query=unknown)
     client.json("forceLeave", body=name)

@@ -6,6 +6,8 @@
 
 #[doc(hidden)]
 pub mod address;
+#[doc(hidden)]
+pub mod archive;
 mod auth;
 mod body;
 #[cfg(feature = "catalog")]
@@ -52,6 +54,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
 use address::HttpAddr;
+use archive::Archive;
 #[doc(hidden)]
 pub use auth::{access::Access, rereading::Rereading, token::Token};
 use body::LargeBodies;
@@ -104,8 +107,8 @@ impl AdminApi {
         self
     }
 
-    /// Returns the router, and starts a task that records the samples of `/v1/series` on the
-    /// runtime of the node. The task ends when the router is dropped.
+    /// Returns the router, and starts tasks that record events and the samples of `/v1/series` on
+    /// the runtime of the node. They end when the router is dropped.
     pub fn router(self) -> Router {
         let admin = Arc::new(Admin::new(self.node, self.settings, None, Arc::default()));
         let authenticate = middleware::from_fn_with_state(Arc::clone(&admin), routes::authenticate);
@@ -155,7 +158,8 @@ pub struct Admin {
     started: SystemTime,
     series: Arc<Series>,
     service_events: ServiceEvents,
-    /// The tasks that record these two. They end when this is dropped.
+    archive: Arc<Archive>,
+    /// The tasks that record these three. They end when this is dropped.
     #[cfg_attr(not(feature = "catalog"), expect(dead_code, reason = "no task is added later"))]
     recorders: JoinSet<()>,
     handlers: Arc<HandlerStatus>,
@@ -183,7 +187,12 @@ impl Admin {
         let series = Arc::new(Series::default());
         let requests_dropped = Arc::default();
         let mut recorders = JoinSet::new();
-        let samples = series::record_samples(node.clone(), Arc::clone(&series));
+        let service_events = ServiceEvents::default();
+        let archive = Arc::new(Archive::new(&node, &service_events));
+        let events = Arc::clone(&archive).record(node.clone(), service_events.clone());
+        recorders.spawn_on(boxed(events), node.runtime());
+        let samples =
+            series::record_samples(node.clone(), Arc::clone(&series), Arc::clone(&archive));
         recorders.spawn_on(boxed(samples), node.runtime());
         Self {
             #[cfg(feature = "kv")]
@@ -201,7 +210,8 @@ impl Admin {
             ),
             started: SystemTime::now(),
             series,
-            service_events: ServiceEvents::default(),
+            service_events,
+            archive,
             recorders,
             handlers,
             reader_events_dropped: AtomicU64::new(0),

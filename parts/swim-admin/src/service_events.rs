@@ -1,9 +1,9 @@
-//! The latest changes of the health of instances, for `GET /v1/events` and the details of a member.
+//! The latest changes of the health of instances, for `GET /v1/events` and the archive.
 //!
 //! They have a buffer of their own, so that many of them displace no event of a member.
 
 use std::collections::VecDeque;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -37,6 +37,10 @@ pub struct ServiceEventBody {
 }
 
 impl ServiceEventBody {
+    pub(crate) fn with_age(&self, age: Duration) -> Self {
+        Self { age_ms: millis(age), ..self.clone() }
+    }
+
     pub(crate) fn shown_to(mut self, grant: Grant) -> Self {
         self.reason = self.reason.map(|it| grant.shown_reason(&self.status, &it).to_owned());
         self
@@ -67,12 +71,6 @@ impl ServiceEvents {
     pub(crate) fn at(&self, position: u64) -> ServiceReader {
         let end = self.with_backlog(0);
         ServiceReader { position: position.min(end.position), ..end }
-    }
-
-    /// Returns the events of a member's instances, the latest first.
-    pub(crate) fn of(&self, member: &str) -> Vec<ServiceEventBody> {
-        let buffer = self.0.borrow();
-        buffer.events.iter().rev().filter(|(_, it)| it.member == member).map(with_age).collect()
     }
 
     #[cfg_attr(not(feature = "catalog"), allow(dead_code, reason = "nothing has events"))]
@@ -128,10 +126,6 @@ impl ServiceEvents {
     }
 }
 
-fn with_age((time, event): &(SystemTime, ServiceEventBody)) -> ServiceEventBody {
-    ServiceEventBody { age_ms: millis(time.elapsed().unwrap_or_default()), ..event.clone() }
-}
-
 /// Reads the events from a position.
 pub(crate) struct ServiceReader {
     buffer: watch::Receiver<Buffer>,
@@ -157,7 +151,7 @@ impl ServiceReader {
             return None;
         }
         self.position += 1;
-        Some(Ok(with_age(stored)))
+        Some(Ok(stored.1.with_age(stored.0.elapsed().unwrap_or_default())))
     }
 
     /// Returns the number of events that wait for this reader.
@@ -176,8 +170,6 @@ impl ServiceReader {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]
@@ -193,6 +185,5 @@ mod tests {
         assert_eq!(reader.try_next(Some(now - Duration::from_secs(1))), None);
         assert!(matches!(reader.try_next(Some(now)), Some(Ok(_))));
         assert_eq!((reader.waiting(), events.with_backlog(2).waiting()), (511, 2));
-        assert_eq!((events.of("b").len(), events.of("a").len()), (512, 0));
     }
 }

@@ -4,10 +4,22 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use swim_cluster::MemberEvent;
 use swim_cluster::diagnostics::{FailedProbe, Incident, RelayReport, StreamContact};
+use swim_cluster::{EventItem, MemberEvent};
+use swim_util::right::Grant;
 
+use crate::Admin;
+use crate::archive::completeness::{CompletenessBody, GapBody, Moment};
+use crate::archive::subject::Filter;
+use crate::archive::{Event, Positions, Selection};
+use crate::error::ApiError;
+use crate::service_events::ServiceEventBody;
 use crate::time::{millis, rfc3339};
+
+/// The type of a failed probe.
+const PROBE_FAILED: &str = "probe_failed";
+/// The most incidents that `Node::history` returns.
+const INCIDENTS_OF_NODE: usize = 16;
 
 /// An event or a failed probe in the history of a member.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -75,6 +87,60 @@ pub struct PathBody {
     pub why: Option<String>,
 }
 
+/// The history of one member, the latest first.
+pub(super) struct MemberHistory {
+    pub(super) incidents: Vec<IncidentBody>,
+    pub(super) changes: Vec<ServiceEventBody>,
+    pub(super) complete: CompletenessBody,
+}
+
+/// Returns the most events of a type in the history of a member. Suspicions would bury its deaths.
+fn limit_for_member(event_type: &str) -> usize {
+    match event_type {
+        "suspected" | "refuted" => 8,
+        "service" => 512,
+        _ => 32,
+    }
+}
+
+/// Combines the archive's events of a member with the failed probes, which only the node has.
+pub(super) async fn of_member(
+    admin: &Admin,
+    name: &str,
+    grant: Grant,
+) -> Result<MemberHistory, ApiError> {
+    admin.archive.observe_node(&admin.node).await;
+    let of_node = admin.node.history(name).await?;
+    let filter = Filter { member: Some(name.to_owned()), skips_routine: true, ..Filter::default() };
+    let selection = Selection { filter, window: Duration::MAX, from: Positions::default() };
+    let mut past = admin.archive.select(&selection, limit_for_member);
+    let (mut incidents, mut changes) = (Vec::new(), Vec::new());
+    for (age, event) in past.events.iter().rev() {
+        match &**event {
+            Event::Node(EventItem::Event(it)) => incidents.push(event_incident(it.clone(), *age)),
+            Event::Service(it) => changes.push(it.with_age(*age).shown_to(grant)),
+            Event::Node(_) => {}
+        }
+    }
+
+    // The node drops its oldest incidents first, also for those of other members.
+    let is_probe = |it: &Incident| matches!(it, Incident::ProbeFailed(_));
+    let events_of_node = of_node.iter().filter(|it| !is_probe(it)).count();
+    if of_node.len() >= INCIDENTS_OF_NODE || events_of_node < incidents.len() {
+        let now = Moment::now();
+        let until = now.earlier(of_node.last().map_or(Duration::ZERO, Incident::age));
+        past.complete.gaps.push(GapBody::dropped(Some(PROBE_FAILED), until.body(now)));
+    }
+    for (index, probe) in of_node.iter().enumerate().rev().filter(|(_, it)| is_probe(it)) {
+        // Ages cannot order a probe and its suspicion, which have the same millisecond.
+        let later = of_node[..index].iter().filter(|it| !is_probe(it)).count();
+        if let Some(probe) = body(probe.clone()) {
+            incidents.insert(later.min(incidents.len()), probe);
+        }
+    }
+    Ok(MemberHistory { incidents, changes, complete: past.complete })
+}
+
 /// Converts incidents to JSON bodies.
 pub(crate) fn bodies(incidents: Vec<Incident>) -> Vec<IncidentBody> {
     incidents.into_iter().filter_map(body).collect()
@@ -115,7 +181,7 @@ fn probe_incident(probe: FailedProbe, age: Duration) -> IncidentBody {
     IncidentBody {
         time: rfc3339(probe.time),
         age_ms: millis(age),
-        kind: "probe_failed".to_owned(),
+        kind: PROBE_FAILED.to_owned(),
         name: probe.name,
         probe: Some(ProbeBody {
             pings_ms: probe.pings.into_iter().map(millis).collect(),

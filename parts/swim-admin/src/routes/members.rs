@@ -18,6 +18,7 @@ use swim_util::json::JsonText;
 use swim_util::right::Grant;
 
 use crate::Shared;
+use crate::archive::completeness::CompletenessBody;
 use crate::body::Parameters;
 use crate::error::ApiError;
 use crate::openapi::Operation;
@@ -101,6 +102,9 @@ pub struct MemberDetailBody {
     /// Changes of these instances, the latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub service_history: Vec<ServiceEventBody>,
+    /// From when `history` and `service_history` are complete.
+    #[serde(default)]
+    pub history_complete: Option<CompletenessBody>,
 }
 
 /// Contact with a member. Unknown values are `null`.
@@ -208,7 +212,7 @@ pub(crate) async fn member(
 ) -> Result<Response, ApiError> {
     let Path(name) = name?;
     let members = admin.node.members();
-    let history = admin.node.history(name.as_str()).await?;
+    let history = history::of_member(&admin, &name, grant).await?;
     let missing = admin.node.missing(name.as_str()).await?;
     let member = match members.views().get_any(&name) {
         Some(member) => {
@@ -217,7 +221,7 @@ pub(crate) async fn member(
                 if is_own { Contact::default() } else { admin.node.contact(name.as_str()).await? };
             Some(member_body(member, contact, SystemTime::now()))
         }
-        None if history.is_empty() && missing.is_none() => {
+        None if history.incidents.is_empty() && missing.is_none() => {
             return Err(ApiError::not_found(format!("no member is named {name:?}")));
         }
         None => None,
@@ -230,15 +234,14 @@ pub(crate) async fn member(
             ("member", json_text(&member)),
             ("state_age_ms", json_text(&state_age_ms)),
             ("missing", json_text(&missing.map(|address| address.to_string()))),
-            ("history", json_text(&history::bodies(history))),
+            ("history", json_text(&history.incidents)),
+            ("history_complete", json_text(&history.complete)),
         ];
         #[cfg(feature = "catalog")]
         fields
             .extend(services::list::instances_of(&admin, &name, grant).map(|it| ("instances", it)));
-        let changes = admin.service_events.of(&name).into_iter();
-        let changes = Vec::from_iter(changes.map(|it| it.shown_to(grant)));
-        if !changes.is_empty() {
-            fields.push(("service_history", json_text(&changes)));
+        if !history.changes.is_empty() {
+            fields.push(("service_history", json_text(&history.changes)));
         }
         fields
     });

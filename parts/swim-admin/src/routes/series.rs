@@ -14,6 +14,7 @@ use swim_cluster::internal::lock;
 use tokio::time::{self, MissedTickBehavior};
 
 use crate::Shared;
+use crate::archive::Archive;
 use crate::body::Parameters;
 use crate::error::ApiError;
 use crate::openapi::Operation;
@@ -128,14 +129,15 @@ fn sample(before: &Info, now: &Info) -> SampleBody {
     }
 }
 
-/// Records samples until the node stops.
-pub(crate) async fn record_samples(node: Node, series: Arc<Series>) {
+/// Records samples until the node stops. The archive finds its interruptions in them.
+pub(crate) async fn record_samples(node: Node, series: Arc<Series>, archive: Arc<Archive>) {
     let mut ticks = time::interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut before: Option<Info> = None;
     loop {
         ticks.tick().await;
         let Ok(info) = node.info().await else { return };
+        archive.observe(&info);
         if let Some(before) = before {
             series.push(sample(&before, &info));
         }

@@ -1,14 +1,17 @@
 //! `GET /v1/events`: events of members, users and services as server-sent events.
 
+pub mod past;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{Response, sse};
+use futures_util::future::OptionFuture;
 use futures_util::{StreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,6 +20,8 @@ use swim_cluster::{EventItem, EventStream, MemberEvent, UserEvent};
 use swim_util::right::Grant;
 use tokio::sync::OwnedSemaphorePermit;
 
+use crate::archive::subject::Filter;
+use crate::archive::{Event, Positions, Selection};
 use crate::body::Parameters;
 use crate::error::ApiError;
 use crate::openapi::Operation;
@@ -25,6 +30,7 @@ use crate::response::{EndOfInput, event_stream};
 use crate::service_events::{ServiceEventBody, ServiceReader};
 use crate::time::rfc3339;
 use crate::{Admin, MAX_STREAMS, Shared};
+use past::{HistoryEndBody, PastEvents};
 
 /// Header in which a client that reconnects names the last event that it has received.
 const LAST_EVENT_ID: &str = "last-event-id";
@@ -33,7 +39,8 @@ const LAST_EVENT_ID: &str = "last-event-id";
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EventsQuery {
-    /// Number of past events to send first.
+    /// Number of past events to send first. With `since_ms`, `member` or `service`, a number above
+    /// 0 limits the past events of each type.
     #[serde(default)]
     #[schemars(range(max = EventStream::KEPT))]
     pub backlog: usize,
@@ -44,6 +51,25 @@ pub struct EventsQuery {
     /// with an `id` without data, and the changes of instances have a `backlog` of their own.
     #[serde(default)]
     pub once: bool,
+    /// Begins with the events of the last milliseconds, and then a `history` that says which are
+    /// missing. Each type is stored apart, so that user events displace no death.
+    pub since_ms: Option<u64>,
+    /// Selects the events of this member and of its instances, and those that it has sent.
+    pub member: Option<String>,
+    /// Selects the deploys of this service and the changes of its instances. It implies `services`.
+    pub service: Option<String>,
+}
+
+impl EventsQuery {
+    /// Returns the age of the oldest past event, if the archive answers this query.
+    fn window(&self) -> Option<Duration> {
+        match self.since_ms {
+            Some(since) => Some(Duration::from_millis(since)),
+            None if self.member.is_none() && self.service.is_none() => None,
+            None if self.backlog == 0 => Some(Duration::ZERO),
+            None => Some(Duration::MAX),
+        }
+    }
 }
 
 /// The data of one server-sent event of `GET /v1/events`.
@@ -59,6 +85,8 @@ pub enum StreamBody {
     Service(Box<ServiceEventBody>),
     /// The reader was too slow and missed events.
     Missed(MissedBody),
+    /// The past events are over.
+    History(Box<HistoryEndBody>),
 }
 
 impl StreamBody {
@@ -70,7 +98,7 @@ impl StreamBody {
                 Self::User(event)
             }
             Self::Service(event) => Self::Service(Box::new(event.shown_to(grant))),
-            Self::User(_) | Self::Event(_) | Self::Missed(_) => self,
+            Self::User(_) | Self::Event(_) | Self::Missed(_) | Self::History(_) => self,
         }
     }
 }
@@ -140,11 +168,15 @@ pub struct MissedBody {
 
 pub(crate) fn describe() -> Operation {
     let resume = "The `id` of the last event that you received. The stream continues after it, \
-        and `backlog` is ignored. With an unknown ID, it begins with all stored events.";
+        and `backlog` is ignored, except as a limit for each type. With an unknown ID, it begins \
+        with all stored events.";
     Operation::new("events", "streamEvents", "Follow member events, user events and queries")
         .query::<EventsQuery>()
         .parameter("header", "Last-Event-ID", resume, json!({ "type": "string" }))
-        .events::<StreamBody>("Server-sent events, each with an `id`, until the agent stops.")
+        .events::<StreamBody>(
+            "Server-sent events, until the agent stops. Each has an `id`, except those before the \
+             first `history`.",
+        )
         .error(503, &too_many_streams())
 }
 
@@ -160,8 +192,10 @@ pub(crate) async fn events(
     Extension(grant): Extension<Grant>,
     EndOfInput(input_end): EndOfInput,
     headers: HeaderMap,
-    Parameters(EventsQuery { backlog, services, once }): Parameters<EventsQuery>,
+    Parameters(query): Parameters<EventsQuery>,
 ) -> Result<Response, ApiError> {
+    let EventsQuery { backlog, once, .. } = query;
+    let (window, services) = (query.window(), query.services || query.service.is_some());
     if backlog > EventStream::KEPT {
         let kept = EventStream::KEPT;
         let message = format!("backlog: {backlog} is above the maximum of {kept}");
@@ -170,12 +204,26 @@ pub(crate) async fn events(
     let permit = admin.open_stream()?;
     let run = admin.started.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_micros();
     let last_id = headers.get(LAST_EVENT_ID);
-    let (events, services) = match last_id {
-        Some(id) if services => {
-            let (position, of_services) = positions_with_services(id, run);
-            (admin.node.events_from(position), Some(admin.service_events.at(of_services)))
+    let mut from = last_id.map(|id| match services {
+        true => positions_with_services(id, run),
+        false => Positions { node: position_after(id, run), services: 0 },
+    });
+    let mut past = None;
+    if let Some(window) = window {
+        if from.is_none() {
+            admin.archive.observe_node(&admin.node).await;
         }
-        Some(id) => (admin.node.events_from(position_after(id, run)), None),
+        let (member, service) = (query.member, query.service);
+        let filter = Filter { member, service, skips_instances: !services, skips_routine: false };
+        let selection = Selection { filter, window, from: from.unwrap_or_default() };
+        let limit = if backlog == 0 { usize::MAX } else { backlog };
+        from = Some(past.insert(PastEvents::new(&admin, selection, limit)).selection.from);
+    }
+    let (events, services) = match from {
+        Some(from) => (
+            admin.node.events_from(from.node),
+            services.then(|| admin.service_events.at(from.services)),
+        ),
         None => (
             admin.node.events_with_backlog(backlog),
             services.then(|| admin.service_events.with_backlog(backlog)),
@@ -184,6 +232,7 @@ pub(crate) async fn events(
     let position = events.position();
     let mut reader = EventReader {
         events,
+        past,
         pending: None,
         position,
         services,
@@ -193,24 +242,25 @@ pub(crate) async fn events(
         admin,
         _permit: permit,
     };
-    if last_id.is_none() && !once {
+    if from.is_none() && !once {
         reader.limit_backlog(backlog as u64);
     }
     // An EventSource resumes only once it has an ID. Simpler clients may expect data in each frame.
     let is_event_source = headers.get(header::ACCEPT).is_some_and(|it| it == "text/event-stream");
-    let needs_id = once || (is_event_source && last_id.is_none());
+    // An ID before the past events would let a client that reconnects skip them.
+    let needs_id = window.is_none() && (once || (is_event_source && last_id.is_none()));
     let start = needs_id.then(|| sse::Event::default().id(reader.id()));
     Ok(event_stream(stream::iter(start).chain(stream::unfold(reader, next_event)), input_end))
 }
 
 /// Returns the next positions in both buffers, from an event ID of a stream with services.
-fn positions_with_services(id: &HeaderValue, run: u128) -> (u64, u64) {
+fn positions_with_services(id: &HeaderValue, run: u128) -> Positions {
     let parse = || {
         let (position, of_services) =
             id.to_str().ok()?.strip_prefix(&format!("{run:x}-"))?.split_once('-')?;
-        Some((position.parse().ok()?, of_services.parse().ok()?))
+        Some(Positions { node: position.parse().ok()?, services: of_services.parse().ok()? })
     };
-    parse().unwrap_or_else(|| (position_after(id, run), 0))
+    parse().unwrap_or_else(|| Positions { node: position_after(id, run), services: 0 })
 }
 
 /// Returns the position after an event ID. Returns 0 if the ID is invalid or belongs to another run
@@ -230,6 +280,7 @@ fn position_after(id: &HeaderValue, run: u128) -> u64 {
 /// State of one event stream. The permit is released when the client has gone.
 struct EventReader {
     events: EventStream,
+    past: Option<PastEvents>,
     /// An item of `events` that waits for earlier events of services.
     pending: Option<EventItem>,
     /// The position of the next item of `events` to send.
@@ -254,34 +305,48 @@ impl EventReader {
     }
 
     /// Returns the earliest event that either buffer has.
-    fn try_next(&mut self) -> Option<StreamBody> {
+    fn try_next(&mut self) -> Option<Event> {
         self.pending = self.pending.take().or_else(|| self.events.try_next());
         let until = self.pending.as_ref().map(time_of);
         match self.services.as_mut().and_then(|services| services.try_next(until)) {
-            Some(Ok(event)) => Some(StreamBody::Service(Box::new(event))),
-            Some(Err(missed)) => Some(stream_body(EventItem::Missed(missed))),
+            Some(Ok(event)) => Some(Event::Service(event)),
+            Some(Err(missed)) => Some(Event::Node(EventItem::Missed(missed))),
             None => {
                 self.position = self.events.position();
-                self.pending.take().map(stream_body)
+                self.pending.take().map(Event::Node)
             }
         }
     }
 
-    /// Returns the next event, or `None` at the end of the stream.
+    /// Returns the next body after the past events, or `None` at the end of the stream.
     async fn next(&mut self) -> Option<StreamBody> {
         loop {
-            if let Some(body) = self.try_next() {
-                return Some(body);
+            if let Some(end) = self.past.as_mut().and_then(|past| past.take_end(&self.admin)) {
+                return Some(StreamBody::History(Box::new(end)));
             }
-            match &mut self.services {
-                _ if self.once => return None,
-                Some(services) => tokio::select! {
-                    item = self.events.next() => self.pending = Some(item?),
-                    () = services.changed() => {}
-                },
-                None => self.pending = Some(self.events.next().await?),
+            match self.try_next() {
+                Some(event) if !self.is_selected(&event) => {
+                    tokio::task::coop::consume_budget().await;
+                }
+                Some(Event::Node(item)) => return Some(stream_body(item)),
+                Some(Event::Service(event)) => return Some(StreamBody::Service(Box::new(event))),
+                None if self.once => return None,
+                None => {
+                    let change = OptionFuture::from(self.services.as_mut().map(|it| it.changed()));
+                    let gap = self.past.as_mut().map(|it| it.follow_gaps(&self.admin));
+                    tokio::select! {
+                        item = self.events.next() => self.pending = Some(item?),
+                        Some(()) = change => {}
+                        Some(()) = OptionFuture::from(gap) => {}
+                    }
+                }
             }
         }
+    }
+
+    fn is_selected(&self, event: &Event) -> bool {
+        let Some(past) = &self.past else { return true };
+        event.subject().is_none_or(|subject| past.selection.filter.matches(&subject))
     }
 
     /// Returns the ID with which a client resumes at the next event.
@@ -304,12 +369,21 @@ fn time_of(item: &EventItem) -> SystemTime {
 }
 
 async fn next_event(mut reader: EventReader) -> Option<(sse::Event, EventReader)> {
-    let body = reader.next().await?.shown_to(reader.grant);
+    let past = reader.past.as_mut().and_then(|past| past.events.next());
+    let body = match &past {
+        Some((age, event)) => match &**event {
+            Event::Node(item) => stream_body(item.clone()),
+            Event::Service(change) => StreamBody::Service(Box::new(change.with_age(*age))),
+        },
+        None => reader.next().await?,
+    };
+    let body = body.shown_to(reader.grant);
     if let StreamBody::Missed(MissedBody { missed, .. }) = &body {
         reader.admin.reader_events_dropped.fetch_add(*missed, Relaxed);
     }
     // This cannot fail: `serde_json` rejects only maps whose keys are not text.
-    let event = sse::Event::default().json_data(body).unwrap_or_default().id(reader.id());
+    let event = sse::Event::default().json_data(body).unwrap_or_default();
+    let event = if past.is_some() { event } else { event.id(reader.id()) };
     Some((event, reader))
 }
 

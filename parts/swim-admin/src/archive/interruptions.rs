@@ -1,0 +1,165 @@
+//! The times in which the agent could not see its cluster.
+
+use std::time::Duration;
+
+use swim_cluster::diagnostics::Info;
+
+use super::completeness::{GapBody, Moment};
+
+/// Most interruptions that are listed. Older ones become one.
+const MAX_LISTED: usize = 8;
+/// A shorter join is a part of each start, and a smaller step of the clock is no sleep.
+const NOTABLE: Duration = Duration::from_secs(2);
+/// Two samples of one pause give times that differ by less than this.
+const TOLERANCE: Duration = Duration::from_millis(500);
+
+/// The state of the node at one moment.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Sample {
+    is_joining: bool,
+    isolated_for: Option<Duration>,
+    /// The duration of the last pause, and the time since its end.
+    pause: Option<(Duration, Duration)>,
+}
+
+impl From<&Info> for Sample {
+    fn from(info: &Info) -> Self {
+        Self {
+            is_joining: !info.joined,
+            isolated_for: info.isolation.map(|it| it.lasted),
+            pause: info.standstill.map(|it| (it.lasted, it.ago)),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Interruption {
+    cause: &'static str,
+    from: Moment,
+    until: Moment,
+}
+
+#[derive(Debug)]
+pub(super) struct Interruptions {
+    /// In the order in which they were seen to end.
+    ended: Vec<Interruption>,
+    /// The cause and the start of the one that lasts.
+    current: Option<(&'static str, Moment)>,
+    last_sample: Moment,
+    last_pause_end: Moment,
+    start: Moment,
+}
+
+impl Interruptions {
+    pub(super) fn new(start: Moment) -> Self {
+        Self { ended: Vec::new(), current: None, last_sample: start, last_pause_end: start, start }
+    }
+
+    /// Returns true if the gaps have changed.
+    pub(super) fn observe(&mut self, sample: Sample, now: Moment) -> bool {
+        let mut ended = Vec::new();
+        // The monotonic clock stops while the host sleeps.
+        let before = std::mem::replace(&mut self.last_sample, now);
+        if now.time.duration_since(before.time).is_ok_and(|it| it > before.age(now) + NOTABLE) {
+            ended.push(Interruption { cause: "suspended", from: before, until: now });
+        }
+        if let Some((lasted, ago)) = sample.pause
+            && self.last_pause_end.age(now) > ago + TOLERANCE
+        {
+            let until = now.earlier(ago);
+            self.last_pause_end = until;
+            ended.push(Interruption { cause: "paused", from: until.earlier(lasted), until });
+        }
+        let current = match sample.isolated_for {
+            Some(lasted) => Some(("isolated", now.earlier(lasted))),
+            None if sample.is_joining && self.start.age(now) > NOTABLE => {
+                Some(("joining", self.start))
+            }
+            None => None,
+        };
+        let is_new = current.map(|it| it.0) != self.current.map(|it| it.0);
+        if is_new && let Some((cause, from)) = std::mem::replace(&mut self.current, current) {
+            ended.push(Interruption { cause, from, until: now });
+        }
+        let has_changed = is_new || !ended.is_empty();
+        self.ended.extend(ended);
+        while self.ended.len() > MAX_LISTED {
+            let (first, second) = (self.ended.remove(0), &mut self.ended[0]);
+            if first.cause != second.cause {
+                second.cause = "interrupted";
+            }
+            second.from = std::cmp::min_by_key(first.from, second.from, |it| it.instant);
+            second.until = std::cmp::max_by_key(first.until, second.until, |it| it.instant);
+        }
+        has_changed
+    }
+
+    /// Returns the gaps that reach into the last `window`.
+    pub(super) fn gaps(&self, window: Duration, now: Moment) -> impl Iterator<Item = GapBody> {
+        let recent = self.ended.iter().filter(move |it| it.until.age(now) <= window);
+        let ended = recent.map(|it| (it.cause, it.from, Some(it.until)));
+        let current = self.current.map(|(cause, from)| (cause, from, None));
+        ended.chain(current).map(move |(cause, from, until)| GapBody {
+            cause: cause.to_owned(),
+            event_type: None,
+            from: Some(from.body(now)),
+            until: until.map(|it| it.body(now)),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    /// Returns the cause of each gap of the last hour, and the ages of its ends in seconds.
+    fn gaps(all: &Interruptions, now: Moment) -> Vec<String> {
+        let text = |it: GapBody| {
+            let [from, until] = [it.from, it.until].map(|it| it.map(|it| it.age_ms / 1_000));
+            format!("{} {} {until:?}", it.cause, from.unwrap())
+        };
+        all.gaps(3_600 * SECOND, now).map(text).collect()
+    }
+
+    #[test]
+    fn slow_join_and_isolation_are_gaps() {
+        let start = Moment::now();
+        let mut all = Interruptions::new(start);
+        let joining = Sample { is_joining: true, ..Sample::default() };
+        assert!(!all.observe(joining, start.later(1)));
+        assert!(all.observe(joining, start.later(5)));
+        assert!(all.observe(Sample::default(), start.later(10)));
+        let isolated =
+            |seconds| Sample { isolated_for: Some(SECOND * seconds), ..Sample::default() };
+        assert!(all.observe(isolated(4), start.later(24)));
+        assert!(!all.observe(isolated(10), start.later(30)));
+        assert_eq!(gaps(&all, start.later(30)), ["joining 30 Some(20)", "isolated 10 None"]);
+        all.observe(Sample::default(), start.later(100));
+        assert_eq!(gaps(&all, start.later(3_620)), ["isolated 3600 Some(3520)"]);
+    }
+
+    #[test]
+    fn many_pauses_are_merged_and_stay_covered() {
+        let start = Moment::now();
+        let mut all = Interruptions::new(start);
+        let paused = |ago| Sample { pause: Some((2 * SECOND, SECOND * ago)), ..Sample::default() };
+        for number in 1..=100 {
+            assert!(all.observe(paused(0), start.later(10 * number)));
+            assert!(!all.observe(paused(5), start.later(10 * number + 5)));
+        }
+        let gaps = gaps(&all, start.later(1_005));
+        assert_eq!((gaps.len(), &*gaps[0]), (MAX_LISTED, "paused 997 Some(75)"));
+    }
+
+    #[test]
+    fn only_a_forward_jump_is_a_gap() {
+        let start = Moment::now();
+        let mut all = Interruptions::new(start);
+        let now = Moment { time: start.later(7_200).time, ..start.later(5) };
+        assert!(all.observe(Sample::default(), now));
+        assert!(!all.observe(Sample::default(), start.later(10)));
+        assert_eq!(gaps(&all, start.later(10)), ["suspended 10 Some(5)"]);
+    }
+}
