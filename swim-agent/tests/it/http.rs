@@ -11,7 +11,7 @@ use crate::common::{Agent, Process, assert_fails, eventually, until};
 use serde_json::{Value, json};
 
 /// Sends a request and returns the status and the body.
-fn ask(
+pub(crate) fn ask(
     agent: &Agent,
     method: &str,
     path: &str,

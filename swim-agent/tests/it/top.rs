@@ -413,8 +413,8 @@ fn interrupted_stream_resumes_after_the_last_event() {
     let address = fake_agent(move |path, last| match (path, last) {
         ("/v1/info", _) => info.clone(),
         ("/v1/members", _) => members(1),
-        ("/v1/events?backlog=512&services=true", None) => parts[0].clone(),
-        ("/v1/events?backlog=512&services=true", Some("1a-1")) => parts[1].clone(),
+        (path, None) if path.starts_with("/v1/events?") => parts[0].clone(),
+        (path, Some("1a-1")) if path.starts_with("/v1/events?") => parts[1].clone(),
         _ => String::new(),
     });
     let mut screen =

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use swim_admin::routes::events::past::HistoryEndBody;
 use swim_admin::routes::events::{EventBody, StreamBody};
 use swim_util::right::MEMBER_IS_DEAD;
 
@@ -72,6 +73,9 @@ impl EventLine {
             StreamBody::Missed(it) => {
                 Self::new(None, "missed", format!("{} events: read faster", it.missed))
             }
+            StreamBody::History(_) => {
+                return Err(Failure::Failed(format!("not an event of a swim agent: {data}")));
+            }
         })
     }
 
@@ -107,6 +111,11 @@ impl EventLine {
         let time = if has_date { time } else { time.rsplit('T').next().unwrap_or(time) };
         [format!("{time}  "), format!("{kind:<9}"), format!("  {details}")]
     }
+}
+
+/// Reads the end of the past events. Returns `None` for an event.
+pub(crate) fn history_end(data: &str) -> Option<HistoryEndBody> {
+    serde_json::from_str(data).ok()
 }
 
 /// Formats an event for a terminal with this many columns.

@@ -1,6 +1,5 @@
 //! Incidents of a member as text.
 
-use std::cmp::Reverse;
 use std::fmt::Write as _;
 
 use swim_admin::routes::history::{IncidentBody, ProbeBody};
@@ -14,16 +13,17 @@ use crate::output::{self, wrap};
 /// the word that gives its colour.
 pub(crate) fn of_member(body: &MemberDetailBody, reader: Reader) -> Vec<(&str, String)> {
     let incidents =
-        body.history.iter().map(|it| (&it.time, &it.kind, lines(it, &body.agent, reader)));
+        body.history.iter().map(|it| (it.age_ms, &it.kind, lines(it, &body.agent, reader)));
     let changes = body.service_history.iter().map(|event| {
         let start = time_and_age(&event.time, event.age_ms, reader);
         let (style, change) =
             (output::style(&event.status), output::instance::change(event, reader));
         let text = format!("  {start}  {style}service{style:#}       {change}\n");
-        (&event.time, &event.status, text)
+        (event.age_ms, &event.status, text)
     });
     let mut all: Vec<_> = changes.chain(incidents).collect();
-    all.sort_by_key(|(time, ..)| Reverse(*time));
+    // Unlike the times, the ages keep their order when the clock is set.
+    all.sort_by_key(|(age_ms, ..)| *age_ms);
     all.into_iter().map(|(_, word, text)| (word.as_str(), text)).collect()
 }
 

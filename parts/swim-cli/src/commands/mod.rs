@@ -2,6 +2,7 @@
 //!
 //! A new command needs a variant of [`Command`], an arm in [`run`], and a group in `help.rs`.
 
+mod completeness;
 mod completions;
 mod debug;
 #[cfg(feature = "catalog")]

@@ -16,7 +16,7 @@ use swim_admin::routes::info::{
 use swim_admin::routes::members::MemberDetailBody;
 
 use crate::client::{Client, address};
-use crate::commands::history;
+use crate::commands::{completeness, history};
 use crate::output::cause::Reader;
 use crate::output::failure::Failure;
 use crate::output::instance::InstanceText;
@@ -118,7 +118,16 @@ fn member_text(body: &MemberDetailBody, reader: Reader) -> String {
         Reader::Person => history::for_screen(body, terminal_size().0),
         Reader::Script => history::of_member(body, reader).into_iter().map(|it| it.1).collect(),
     };
-    text.push_str(if history.is_empty() { "  no events" } else { &history });
+    text.push_str(if history.is_empty() { "  no events\n" } else { &history });
+    for line in body.history_complete.iter().flat_map(completeness::with_ages) {
+        let _ = match reader {
+            Reader::Person => {
+                let line = wrap::line(&format!("  {line}"), terminal_size().0, wrap::ENTRY_INDENT);
+                writeln!(text, "{line}")
+            }
+            Reader::Script => writeln!(text, "  {line}"),
+        };
+    }
     text.trim_end().to_owned()
 }
 

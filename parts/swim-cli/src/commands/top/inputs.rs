@@ -9,14 +9,15 @@ use std::time::{Duration, Instant};
 
 use ratatui::crossterm::event::{self, Event, KeyEvent};
 use ratatui::crossterm::terminal::disable_raw_mode;
+use swim_admin::archive::completeness::CompletenessBody;
 use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::members::MembersBody;
 use swim_cluster::EventStream;
 
 use crate::client::{Client, Lines};
-use crate::commands::event_line::EventLine;
+use crate::commands::event_line::{EventLine, history_end};
+use crate::commands::info;
 use crate::commands::top::state::MemberDetails;
-use crate::commands::{info, monitor};
 use crate::output::failure::{Failure, cannot};
 use crate::output::instance::InstanceText;
 use crate::signals::{Hangups, Signals};
@@ -27,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const PAUSE_FACTOR: u32 = 4;
 /// A longer pause would let the data become old.
 const MAX_PAUSE: Duration = Duration::from_secs(3);
-/// Number of past events to show.
+/// Number of past events of each type to request.
 const BACKLOG: u16 = EventStream::KEPT as u16;
 /// Time limit for restoring the terminal after a signal.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -47,6 +48,8 @@ pub(crate) enum Input {
     /// The details of the member with this name, or the error.
     Details(String, MemberDetails),
     Event(Box<EventLine>),
+    /// From when the events are complete, or `None` if that is no longer known.
+    Completeness(Option<CompletenessBody>),
     /// The stream of events has opened or ended.
     Stream {
         is_open: bool,
@@ -87,15 +90,6 @@ pub(crate) fn start(client: Client) -> Result<Inputs, Failure> {
     let inputs = sender.clone();
     spawn("events", move || {
         let mut last_id = None;
-        // A poll has a backlog for each kind of event, so those of services displace no death.
-        let poll = [
-            ("backlog", BACKLOG.to_string()),
-            ("services", true.to_string()),
-            ("once", true.to_string()),
-        ];
-        if let Ok(lines) = client.get_lines("/v1/events", &poll, None) {
-            let _ = forward_lines(lines, &mut last_id, &inputs);
-        }
         while forward_events(&client, &mut last_id, &inputs).is_ok() {
             thread::sleep(POLL_INTERVAL);
         }
@@ -190,9 +184,19 @@ fn forward_events(
     last_id: &mut Option<String>,
     inputs: &SyncSender<Input>,
 ) -> Result<(), SendError<Input>> {
-    let Ok(lines) = monitor::open_stream(client, BACKLOG, true, last_id.as_deref()) else {
-        return Ok(());
+    let query = [
+        ("backlog", BACKLOG.to_string()),
+        ("services", true.to_string()),
+        ("since_ms", u64::MAX.to_string()),
+    ];
+    let open = |query| client.get_lines("/v1/events", query, last_id.as_deref());
+    let lines = match open(&query) {
+        // An older agent refuses `since_ms`.
+        Err(Failure::Failed(_)) => open(&query[..2]),
+        other => other,
     };
+    let Ok(lines) = lines else { return Ok(()) };
+    inputs.send(Input::Completeness(None))?;
     inputs.send(Input::Stream { is_open: true })?;
     forward_lines(lines, last_id, inputs)?;
     inputs.send(Input::Stream { is_open: false })
@@ -212,7 +216,10 @@ fn forward_lines(
             Some(_) => {}
             // An empty line ends an event. An event that was cut off is sent again.
             None => {
-                if let Some(data) = data.take() {
+                let data = data.take();
+                if let Some(end) = data.as_deref().and_then(history_end) {
+                    inputs.send(Input::Completeness(Some(end.complete)))?;
+                } else if let Some(data) = data {
                     let line = EventLine::parse(&data).unwrap_or_else(|why| {
                         EventLine::new(
                             None,

@@ -8,6 +8,7 @@ mod draw;
 #[cfg(test)]
 pub(crate) mod fixtures;
 mod freshness;
+mod gaps;
 mod inputs;
 mod keys;
 mod rows;
@@ -116,6 +117,7 @@ fn handle_input(
         }
         Input::Stream { is_open } => freshness.events = (!is_open).then_some(now),
         Input::Event(line) => state.on_event(*line),
+        Input::Completeness(statement) => state.gaps.on_statement(statement),
         Input::Resized => {}
         Input::Key(key) => {
             if let Some(action) = keys::action(key, state.typing) {

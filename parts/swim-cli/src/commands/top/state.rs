@@ -1,6 +1,6 @@
 //! The state of `swim top`, independent of the terminal.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 use swim_admin::routes::info::InfoBody;
@@ -8,6 +8,7 @@ use swim_admin::routes::members::{MemberBody, MemberDetailBody, MembersBody};
 
 use crate::commands::event_line::EventLine;
 use crate::commands::top::cursor::Cursor;
+use crate::commands::top::gaps::Gaps;
 use crate::commands::top::keys::{Action, Movement};
 use crate::commands::top::rows::{self, Sort};
 use crate::commands::top::services::{InstanceRow, Services};
@@ -34,6 +35,7 @@ pub(crate) struct TopState {
     infos: VecDeque<InfoBody>,
     /// The newest first, each as `swim monitor` prints it.
     pub(crate) events: VecDeque<EventLine>,
+    pub(crate) gaps: Gaps,
     /// The details of the member with this name, or the error.
     details: Option<(String, MemberDetails)>,
     /// Time of the first failed request since the last answer, and the latest error.
@@ -135,15 +137,32 @@ impl TopState {
     /// Stores an event. The instances of a dead member share a line, or they would push its death
     /// off the screen.
     pub(crate) fn on_event(&mut self, line: EventLine) {
+        self.gaps.on_event(&line);
         let mut latest = self.events.iter_mut().take_while(|it| it.lost_instances.is_some());
         if latest.any(|earlier| earlier.absorb(&line)) {
             return;
         }
         self.events.push_front(line);
-        self.events.truncate(MAX_EVENTS);
+        if self.events.len() > MAX_EVENTS {
+            self.drop_event();
+        }
         // If the user has scrolled down to older events, the same events stay visible.
         if self.pane == Pane::Events && self.scroll > 0 {
             self.scroll += 1;
+        }
+    }
+
+    /// Drops the oldest event of the most frequent type, so that user events displace no death.
+    fn drop_event(&mut self) {
+        let mut count_and_oldest = BTreeMap::<&str, (usize, usize)>::new();
+        for (index, event) in self.events.iter().enumerate() {
+            let entry = count_and_oldest.entry(&event.kind).or_default();
+            *entry = (entry.0 + 1, index);
+        }
+        if let Some((_, index)) = count_and_oldest.into_values().max()
+            && let Some(event) = self.events.remove(index)
+        {
+            self.gaps.on_dropped(Some(event.kind), event.time);
         }
     }
 
@@ -483,6 +502,22 @@ mod tests {
         assert_eq!(names(&mut state), "n3 n2 n1 web");
         state.on_answer(info(11_000, 0), members(&[]));
         assert_eq!(state.outage, None);
+    }
+
+    #[test]
+    fn user_events_displace_no_death() {
+        let mut state = four_members();
+        let statement = serde_json::json!({
+            "since": {"time": "T0000", "age_ms": 0}, "is_start": true, "gaps": []});
+        state.gaps.on_statement(serde_json::from_value(statement).unwrap());
+        for number in 1..=1_000 {
+            let kind = if number == 1 { "died" } else { "user" };
+            let time = format!("T{number:04}");
+            state.on_event(super::EventLine::new(Some(&time), kind, String::new()));
+        }
+        assert_eq!(state.events.back().unwrap().kind, "died");
+        let gap = state.gaps.statement().unwrap().gaps.remove(0);
+        assert_eq!([gap.event_type.unwrap(), gap.until.unwrap().time], ["user", "T0501"]);
     }
 
     #[test]

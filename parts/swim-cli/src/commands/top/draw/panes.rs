@@ -3,12 +3,13 @@
 use anstream::adapter::strip_str;
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};
+use swim_admin::archive::completeness::MomentBody;
 use swim_admin::routes::members::MemberBody;
 
-use crate::commands::history;
 use crate::commands::top::draw::theme::{Theme, bold};
 use crate::commands::top::keys;
 use crate::commands::top::state::TopState;
+use crate::commands::{completeness, history};
 use crate::output::cause::Reader;
 use crate::output::instance::InstanceText;
 use crate::output::length::Length;
@@ -34,7 +35,25 @@ pub(super) fn events_pane(
     max_lines: usize,
     width: usize,
 ) -> Vec<Line<'static>> {
-    let mut lines = vec![Line::styled("Events, the latest first", bold())];
+    let mut title = Line::from(Span::styled("Events, the latest first", bold()));
+    let mut below_title = Vec::new();
+    if let Some(statement) = state.gaps.statement() {
+        // Fractions of a second would push the gaps off a narrow screen.
+        let time = |it: &MomentBody| match it.time.split_once('.') {
+            Some((seconds, _)) => format!("{}Z", printable(seconds)),
+            None => printable(&it.time).into_owned(),
+        };
+        let since = time(&statement.since);
+        if max_lines == usize::MAX {
+            below_title = completeness::lines(&statement, time);
+        } else if statement.gaps.is_empty() {
+            title.push_span(format!(", complete since {since}"));
+        } else {
+            title.push_span(format!(", with gaps (press e) since {since}"));
+        }
+    }
+    let mut lines = vec![title];
+    lines.extend(below_title.into_iter().map(Line::raw));
     for event in &state.events {
         let style = theme.style(&event.color);
         let text = |length| event.columns(false, length).concat();
@@ -114,6 +133,10 @@ pub(super) fn details_pane(
             }
             for (word, text) in history {
                 lines.extend(entry(&strip_str(&text).to_string(), &printable(word)));
+            }
+            for line in details.history_complete.iter().flat_map(completeness::with_ages) {
+                let text = wrap::line(&format!("  {line}"), width, wrap::ENTRY_INDENT);
+                lines.extend(text.lines().map(|it| Line::raw(it.to_owned())));
             }
         }
     }
