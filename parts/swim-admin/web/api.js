@@ -44,15 +44,20 @@ export async function getChanged(path, known) {
 
 /**
  * Returns the `events` after `lastId`, the oldest first, and the `id` for the next call. With null
- * for `lastId`, it returns up to `backlog` events of services, and as many others.
+ * for `lastId`, it begins at the agent's start. It returns up to `backlog` events of each type, and
+ * `complete` says which are missing.
  */
 export async function getEvents(lastId, backlog) {
   const headers = lastId === null ? {} : { 'last-event-id': lastId };
-  const response = await request(`/v1/events?backlog=${backlog}&services=true&once=true`, headers);
-  const result = { events: [], id: null };
+  const query = `backlog=${backlog}&services=true&once=true&since_ms=${Number.MAX_SAFE_INTEGER}`;
+  const response = await request(`/v1/events?${query}`, headers);
+  const result = { events: [], id: null, complete: null };
   for (const line of (await response.text()).split('\n')) {
     if (line.startsWith('id:')) result.id = line.slice('id:'.length).trim();
-    else if (line.startsWith('data:')) result.events.push(JSON.parse(line.slice('data:'.length)));
+    if (!line.startsWith('data:')) continue;
+    const body = JSON.parse(line.slice('data:'.length));
+    if (body.type === 'history') result.complete = body.complete;
+    else result.events.push(body);
   }
   // The agent always sends an ID. A proxy may answer with a page of its own.
   if (result.id === null) throw new Error('the response has no events');

@@ -3,7 +3,7 @@
 
 import { ErrorResponse, getJson } from './api.js';
 import { byId, el, patch, printable, setText } from './dom.js';
-import { describeServiceEvent, eventKey, eventMark, fold, reasonElement, timeElement } from './events.js';
+import { completenessText, describeServiceEvent, eventKey, eventMark, fold, reasonElement, timeElement } from './events.js';
 import { Folds } from './folds.js';
 import * as format from './format.js';
 import { rowOfMember, worstFirst } from './instances.js';
@@ -106,7 +106,7 @@ function sections(name, { details, keys }, events, folds) {
   if (instances.length > 0) parts.splice(1, 0, servicesSection(instances, folds));
   if (keys.refusal) parts.push(refusedKeysSection(keys.refusal));
   else if (keys.entries.length > 0) parts.push(keysSection(keys));
-  return [...parts, historySection(fold(history), isOwn)];
+  return [...parts, historySection(fold(history), details.history_complete, isOwn)];
 }
 
 const section = (title, ...parts) => el('section', { 'data-key': title }, el('h3', {}, title), ...parts);
@@ -211,11 +211,10 @@ function keysSection({ entries, total }) {
   return section('Keys and values', el('dl', {}, ...rows), ...more);
 }
 
-function historySection(history, isOwn) {
-  if (history.length === 0) {
-    return section('History', el('p', { class: 'muted' }, 'No events since the agent started, or they are no longer stored.'));
-  }
-  return section('History', el('ol', { class: 'history' }, ...history.map((event) => historyEntry(event, isOwn))));
+function historySection(history, complete, isOwn) {
+  const note = complete ? el('p', { class: 'muted', 'data-key': 'complete' }, completenessText(complete)) : null;
+  return section('History', note, history.length === 0 ? el('p', { class: 'muted' }, 'No events.')
+    : el('ol', { class: 'history' }, ...history.map((event) => historyEntry(event, isOwn))));
 }
 
 function historyEntry(event, isOwn) {

@@ -1,12 +1,13 @@
 // The list of events, their descriptions, and announcements for screen readers.
 
-import { byId, el, patch, printable } from './dom.js';
+import { agentTime } from './clock.js';
+import { byId, el, patch, printable, setText } from './dom.js';
 import * as format from './format.js';
 import { stateOf } from './instances.js';
 
 /** Maximum number of events in the list. */
 const MAX_LISTED = 200;
-/** Maximum number of stored events of services, and of other events. The agent has the same limits. */
+/** Maximum number of requested events of one type. The page stores twice as many in all. */
 export const MAX_STORED = 512;
 /** More equal changes of a member's instances than this share an entry. */
 const MAX_UNFOLDED = 3;
@@ -135,9 +136,50 @@ export function eventMark(event) {
   return event.type === 'updated' ? 'updated' : event.state ?? event.type;
 }
 
+/** The words for each cause of a gap. The commands have the same in `commands/completeness.rs`. */
+const GAPS = {
+  joining: 'The agent had not joined',
+  isolated: 'The agent received nothing from other members',
+  suspended: 'The host slept, or its clock jumped,',
+};
+
+function describeGap({ cause, event_type: type, from, until }) {
+  const dropped = type ? `"${printable(type)}" events are missing` : 'Events are missing';
+  const words = cause === 'dropped' ? dropped : GAPS[cause] ?? `The agent was ${printable(cause)}`;
+  return `${words}${from ? ` from ${format.clock(from.time)}` : ''} until ${until ? format.clock(until.time) : 'now'}.`;
+}
+
+/** Says from when a history is complete. */
+export function completenessText({ since, is_start: isStart, gaps }) {
+  const start = `Complete since ${format.clock(since.time)}${isStart ? ', when the agent started' : ''}`;
+  return [`${start}${gaps.length > 0 ? ', with gaps' : ''}.`, ...gaps.map(describeGap),
+    'The agent\'s log has older deaths and outages.'].join(' ');
+}
+
+/**
+ * Keeps at most `limit` events, of which the newest is first. The most frequent types lose their
+ * oldest ones, so that user events displace no death. `onDrop` gets each of those.
+ */
+function keepFairly(events, limit, onDrop) {
+  const counts = [...Map.groupBy(events, ({ type }) => type).values()].map(({ length }) => length);
+  let share = limit;
+  while (counts.reduce((sum, count) => sum + Math.min(count, share), 0) > limit) share -= 1;
+  const seen = new Map();
+  return events.filter((event) => {
+    seen.set(event.type, (seen.get(event.type) ?? 0) + 1);
+    if (seen.get(event.type) > share) onDrop(event);
+    return seen.get(event.type) <= share;
+  });
+}
+
 export class Events {
   constructor() {
     this.list = byId('events');
+    this.note = el('p', { id: 'events-complete', class: 'muted' });
+    // It shares the padding of a panel's title.
+    this.list.before(el('div', { class: 'panel-head' }, this.note));
+    /** The time of the last event of each type that the agent or the page has dropped. Null is any type. */
+    this.dropped = new Map();
     /** The newest first. */
     this.stored = [];
     /** The day on which the list was drawn. Times of other days have a date. */
@@ -151,16 +193,29 @@ export class Events {
   add(events, live) {
     if (events.length === 0 && this.shownOn === format.today()) return;
     this.shownOn = format.today();
-    const counts = { service: 0, other: 0 };
-    const hasRoom = ({ type }) => (counts[type === 'service' ? type : 'other'] += 1) <= MAX_STORED;
-    this.stored = [...events.toReversed(), ...this.stored].filter(hasRoom);
-    patch(this.list, fold(this.stored).slice(0, MAX_LISTED).map(createItem));
+    const onDrop = ({ type, time, folded }) => this.noteDropped(type, folded?.at(-1).time ?? time);
+    if (events.some(({ type }) => type === 'missed')) this.noteDropped(null, new Date(agentTime()).toISOString());
+    this.stored = keepFairly([...events.toReversed(), ...this.stored], 2 * MAX_STORED, onDrop);
+    patch(this.list, keepFairly(fold(this.stored), MAX_LISTED, onDrop).map(createItem));
     byId('no-events').hidden = this.stored.length > 0;
     if (!live) return;
     for (const event of events) {
       if (event.type === 'service') this.announce(`${event.service} on ${event.member} ${statusText(event.status)}`);
       else if (event.old_state !== event.state) this.announce(`${event.name} ${verbOf(event.type)}`);
     }
+  }
+
+  noteDropped(type, time) {
+    if (time > (this.dropped.get(type) ?? '')) this.dropped.set(type, time);
+  }
+
+  /** Shows from when the list is complete. `complete` is the agent's statement about its last answer. */
+  showCompleteness(complete) {
+    const isDropped = ({ cause }) => cause === 'dropped';
+    for (const gap of complete.gaps.filter(isDropped)) this.noteDropped(gap.event_type, gap.until.time);
+    const dropped = [...this.dropped].filter(([, time]) => time >= complete.since.time)
+      .map(([type, time]) => ({ cause: 'dropped', event_type: type, until: { time } }));
+    setText(this.note, completenessText({ ...complete, gaps: [...dropped, ...complete.gaps.filter((gap) => !isDropped(gap))] }));
   }
 
   /** Returns the stored events of a member, the newest first. */
