@@ -369,6 +369,8 @@ fn time_of(item: &EventItem) -> SystemTime {
 }
 
 async fn next_event(mut reader: EventReader) -> Option<(sse::Event, EventReader)> {
+    // Thousands of past events are ready at once, and the protocol may run on this thread.
+    tokio::task::coop::consume_budget().await;
     let past = reader.past.as_mut().and_then(|past| past.events.next());
     let body = match &past {
         Some((age, event)) => match &**event {
