@@ -82,6 +82,7 @@ pub mod internal {
     pub use crate::local::checks::{Mistake, tls_client};
     pub use crate::record::find_instance;
     pub use crate::view::listing::{Listing, Listings};
+    pub use crate::view::roles::{Role, Roles};
 
     /// Rolling deploys.
     pub mod deploy {

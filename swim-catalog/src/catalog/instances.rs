@@ -7,7 +7,7 @@ use swim_cluster::diagnostics::Impairment;
 
 use super::Catalog;
 use crate::instance::{Instance, InstanceInfo};
-use crate::view::selection::{Policy, Selection};
+use crate::view::selection::{Omission, Policy, Selection};
 use crate::view::watch::Watch;
 
 /// # The instances of all members
@@ -50,9 +50,11 @@ impl Catalog {
         }
         for (service, _) in self.listings(service).by_service() {
             let candidates = self.index().candidates(&service);
-            candidates.choose_and_report(&Selection::HEALTHY, |listing, impairment| {
-                let InstanceInfo { member, id, .. } = listing.info();
-                avoided.insert((member, id), impairment);
+            candidates.choose_and_report(&Selection::HEALTHY, |listing, omission| {
+                if let Omission::Avoided(impairment) = omission {
+                    let InstanceInfo { member, id, .. } = listing.info();
+                    avoided.insert((member, id), impairment);
+                }
             });
         }
         avoided

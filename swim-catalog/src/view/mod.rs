@@ -11,5 +11,6 @@ pub(crate) mod listing;
 pub(crate) mod live_file;
 pub(crate) mod member_versions;
 pub(crate) mod missed_deploys;
+pub(crate) mod roles;
 pub(crate) mod selection;
 pub(crate) mod watch;

@@ -26,6 +26,7 @@ mod removal;
 mod replication;
 mod reports;
 mod restored_health;
+mod roles;
 mod security;
 mod shrinking;
 mod stale;

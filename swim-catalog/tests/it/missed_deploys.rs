@@ -23,7 +23,11 @@ async fn finish(catalog: &Catalog, run: u64, version: &str) {
 }
 
 /// Starts hosts, of which only the first `current` have the last deploy.
-async fn hosts(network: &Network, count: u8, current: usize) -> (Vec<Node>, Vec<Catalog>) {
+pub(crate) async fn hosts(
+    network: &Network,
+    count: u8,
+    current: usize,
+) -> (Vec<Node>, Vec<Catalog>) {
     let (nodes, catalogs) = cluster(network, count).await;
     for (at, catalog) in catalogs.iter().enumerate() {
         finish(catalog, 1, "v1").await;

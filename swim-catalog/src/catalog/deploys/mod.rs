@@ -183,13 +183,24 @@ impl Catalog {
 
     /// Returns the services that a failed deploy keeps out on a live member. O(n) in the members.
     pub fn failed_deploys(&self) -> BTreeSet<String> {
+        self.hosts_of_failed_deploys().into_iter().map(|(service, _)| service).collect()
+    }
+
+    /// Like [`failed_deploys`](Self::failed_deploys), with the member after each service.
+    pub fn hosts_of_failed_deploys(&self) -> BTreeSet<(String, String)> {
         let (members, copies) = (self.node().members(), self.node().kv().all());
         let is_live = |name| members.views().get(name).is_some_and(|it| it.state().is_live());
         let live = copies.iter().filter(|(member, _)| is_live(*member));
-        let failed = live.flat_map(|(_, keys)| keys.prefix(PublishedMark::PREFIX)).filter(|it| {
-            PublishedMark::decode(it.1).is_some_and(|mark| mark.state != MarkState::Running)
-        });
-        failed.map(|(key, _)| key[PublishedMark::PREFIX.len()..].to_owned()).collect()
+        let mut failed = BTreeSet::new();
+        for (member, keys) in live {
+            for (key, value) in keys.prefix(PublishedMark::PREFIX) {
+                if PublishedMark::decode(value).is_some_and(|it| it.state != MarkState::Running) {
+                    failed
+                        .insert((key[PublishedMark::PREFIX.len()..].to_owned(), member.to_owned()));
+                }
+            }
+        }
+        failed
     }
 
     /// Returns the services with a live host that has missed a deploy.

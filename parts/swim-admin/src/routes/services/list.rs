@@ -14,7 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use swim_catalog::internal::{Listing, Listings};
-use swim_catalog::{Catalog, CheckState, Instance, InstanceInfo, TaggedAddress};
+use swim_catalog::{Catalog, CheckState, Instance, InstanceInfo, Status, TaggedAddress};
 use swim_util::json::JsonText;
 use swim_util::right::Grant;
 
@@ -50,6 +50,15 @@ pub struct InstanceBody {
     /// Whether its status may be old, because the latest services of its member do not arrive.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
+    /// Whether this agent gives it to clients that ask for its service, with the `tag`s of the
+    /// request. They get it if it is `active`, `dns_only` or `consul_only`, which means Consul's
+    /// `passing`. It is idle if it is `backup`, `other_zone`, `avoided` or `out_of_reach`. It has no
+    /// role if clients cannot use it, or while they get errors.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<String>,
+    /// Whether a failed deploy keeps it in maintenance.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub failed_deploy: bool,
 }
 
 /// An instance with an IP address and a port.
@@ -83,6 +92,15 @@ struct ServiceInstance {
     /// Whether its status may be old, because the latest services of its member do not arrive.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     stale: bool,
+    /// Whether this agent gives it to clients that ask for its service, with the `tag`s of the
+    /// request. They get it if it is `active`, `dns_only` or `consul_only`, which means Consul's
+    /// `passing`. It is idle if it is `backup`, `other_zone`, `avoided` or `out_of_reach`. It has no
+    /// role if clients cannot use it, or while they get errors.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    role: Option<String>,
+    /// Whether a failed deploy keeps it in maintenance.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    failed_deploy: bool,
 }
 
 /// The number of instances of one service.
@@ -196,6 +214,7 @@ async fn listed(admin: Arc<Admin>, grant: Grant, uri: Uri) -> Result<Response, A
         instances: all.iter().count(),
         healthy: all.iter().filter(|it| it.is_healthy()).count(),
     };
+    let body = to_body(&admin, catalog, name.as_deref(), &tags, grant);
     let is_selected = move |it: &Listing| {
         healthy.is_none_or(|is| is == it.is_healthy()) && tags.iter().all(|tag| it.has_tag(tag))
     };
@@ -205,7 +224,6 @@ async fn listed(admin: Arc<Admin>, grant: Grant, uri: Uri) -> Result<Response, A
             _ => Box::new(found.clone().filter(is_selected.clone())),
         }
     };
-    let body = to_body(&admin, catalog, name.as_deref(), grant);
     let list = |listings: Box<dyn Iterator<Item = Listing> + Send>| {
         json_list(listings.take(limit.unwrap_or(usize::MAX)).map(body.clone()))
     };
@@ -226,15 +244,18 @@ async fn listed(admin: Arc<Admin>, grant: Grant, uri: Uri) -> Result<Response, A
     chunked_json(JsonText::object(fields.into_iter().chain(lists))).await
 }
 
-/// Returns the function that makes the bodies for the instances of one service, or of all.
+/// Returns the function that makes the bodies for the instances of one service, or of all. Each
+/// clone serves one sorted list.
 fn to_body(
     admin: &Admin,
     catalog: Catalog,
     service: Option<&str>,
+    tags: &[String],
     grant: Grant,
-) -> impl Fn(Listing) -> InstanceBody + Clone + Send + use<> {
+) -> impl FnMut(Listing) -> InstanceBody + Clone + Send + use<> {
     let (agent, avoided) = (admin.node.name().to_owned(), catalog.avoided(service));
     let stale_members = catalog.stale_members(None);
+    let (mut roles, failed_deploys) = (catalog.roles(tags), catalog.hosts_of_failed_deploys());
     move |listing| {
         let mut instance = listing.info();
         let status = instance.status.as_str();
@@ -246,7 +267,10 @@ fn to_body(
         let avoided = avoided.get(&(instance.member.clone(), instance.id.clone()));
         let stale = stale_members.binary_search(&instance.member).is_ok();
         let (priority, avoided) = (instance.shown_priority(), avoided.map(ToString::to_string));
-        InstanceBody { instance, priority, checks, avoided, stale }
+        let role = roles.of(&listing).map(|it| it.as_str().to_owned());
+        let failed_deploy = instance.status == Status::Maintenance
+            && failed_deploys.contains(&(instance.service.clone(), instance.member.clone()));
+        InstanceBody { instance, priority, checks, avoided, stale, role, failed_deploy }
     }
 }
 
@@ -261,5 +285,5 @@ pub(crate) fn instances_of(admin: &Admin, member: &str, grant: Grant) -> Option<
     // An isolated agent keeps the instances of a dead member for its clients too.
     let dead = of_member(catalog.dead_listings(None));
     let shown = dead.or_else(|| of_member(catalog.listings(None)))?;
-    Some(json_list(shown.map(to_body(admin, catalog.clone(), None, grant))))
+    Some(json_list(shown.map(to_body(admin, catalog.clone(), None, &[], grant))))
 }
