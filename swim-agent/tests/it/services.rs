@@ -430,6 +430,10 @@ fn backup_is_listed_as_healthy_only_when_needed() {
     assert!(agent.ok(&["services", "web"]).contains("passing  2"));
     assert!(!agent.ok(&["services", "db"]).contains("PRIORITY"));
     agent.until_synced();
+    let table = agent.ok(&["services", "web"]);
+    assert!(table.contains("0         gets clients") && table.contains("2         idle backup"));
+    assert!(!agent.ok(&["services", "db"]).contains("ROLE"));
+    assert_eq!(agent.get("/v1/members/a")["instances"][2]["role"], "backup");
     let targets = agent.get("/v1/sd/prometheus?service=web");
     assert_eq!(targets[1]["labels"]["__meta_swim_member_metadata_zone"], "eu-1");
     agent.ok(&["service", "maintenance", "active", "on"]);

@@ -11,6 +11,8 @@ use crate::output::trouble::{warn_of_awaited, warn_of_stale};
 use crate::output::{self, printable};
 
 /// List the instances of services on all members, with their health.
+///
+/// If the statuses do not show which instances this agent gives to clients, the column ROLE does.
 #[derive(clap::Args)]
 #[command(
     after_help = "`swim services list [NAME]` and `swim services rm ID` work as in `swim service`."
@@ -115,20 +117,29 @@ fn to_text(body: &ServicesBody) -> String {
     }
     let instances = InstanceText::of_services(body, Reader::of_stdout());
     let has_priorities = instances.iter().any(|it| it.priority.is_some());
+    let has_roles = InstanceText::need_roles(&instances);
     let header = ["SERVICE", "ID", "MEMBER", "ADDRESS", "STATUS"].into_iter();
-    let header = header.chain(has_priorities.then_some("PRIORITY")).chain(["TAGS", "FAILURE"]);
+    let header = header.chain(has_priorities.then_some("PRIORITY"));
+    let header = header.chain(has_roles.then_some("ROLE")).chain(["TAGS", "FAILURE"]);
     length::fitting(|length| {
-        let rows = instances.iter().map(|it| row(it.clone(), has_priorities, length));
+        let rows = instances.iter().map(|it| row(it.clone(), has_priorities, has_roles, length));
         output::table(header.clone(), rows.collect())
     })
 }
 
-fn row(instance: InstanceText, with_priority: bool, length: Length) -> Vec<String> {
-    let InstanceText { service, id, member, address, status, tags, priority, reason } = instance;
+fn row(
+    instance: InstanceText,
+    with_priority: bool,
+    with_role: bool,
+    length: Length,
+) -> Vec<String> {
+    let InstanceText { service, id, member, address, status, tags, priority, role, reason } =
+        instance;
     let reason = if length == Length::Whole { reason } else { shortened_reason(&reason) };
     // Commands need the whole ID.
     let mut cells = vec![service, id, length.name(&member), address, status];
     cells.extend(with_priority.then(|| priority.unwrap_or(1).to_string()));
+    cells.extend(with_role.then_some(role));
     cells.extend([tags, reason]);
     cells
 }

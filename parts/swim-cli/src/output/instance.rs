@@ -27,6 +27,8 @@ pub(crate) struct InstanceText {
     pub(crate) tags: String,
     /// `None` for the default.
     pub(crate) priority: Option<u16>,
+    /// Whether the agent gives it to clients. It is empty if the agent names no role.
+    pub(crate) role: String,
     /// Why it is not passing, or is avoided. It may be empty.
     pub(crate) reason: String,
 }
@@ -43,6 +45,7 @@ impl InstanceText {
             status: instance.status.to_string(),
             tags: cut(&printable(&instance.tags.join(",")), MAX_TAGS_LENGTH),
             priority: instance.shown_priority(),
+            role: body.role.as_deref().map(role).unwrap_or_default(),
             reason: one_line(&reason(body)),
         }
     }
@@ -83,6 +86,25 @@ impl InstanceText {
         }
     }
 
+    pub(crate) fn is_healthy(&self) -> bool {
+        matches!(self.status.as_str(), "passing" | "warning")
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.role.starts_with("idle")
+    }
+
+    /// Returns true if the statuses alone do not show which of these instances get clients. They
+    /// must be sorted by service.
+    pub(crate) fn need_roles(all: &[Self]) -> bool {
+        all.chunk_by(|a, b| a.service == b.service).any(|service| {
+            let mut with_role = service.iter().filter(|it| !it.role.is_empty()).peekable();
+            let Some(&first) = with_role.peek() else { return false };
+            service.iter().any(|it| it.priority != first.priority)
+                || with_role.any(|it| it.role != first.role || !it.is_healthy() || it.is_idle())
+        })
+    }
+
     /// Returns the name of the service, and the ID if that differs.
     pub(crate) fn name(&self) -> String {
         name(&self.service, &self.id)
@@ -103,6 +125,21 @@ fn name(service: &str, id: &str) -> String {
         true => output::shortened(service),
         false => format!("{} ({})", output::shortened(service), output::shortened(id)),
     }
+}
+
+#[cfg(feature = "catalog")]
+fn role(name: &str) -> String {
+    let words = match name {
+        "active" => "gets clients",
+        "dns_only" => "gets DNS clients",
+        "consul_only" => "gets Consul clients",
+        "backup" => "idle backup",
+        "other_zone" => "idle, other zone",
+        "avoided" => "idle, avoided",
+        "out_of_reach" => "idle, out of reach",
+        other => other,
+    };
+    printable(words).into_owned()
 }
 
 #[cfg(feature = "catalog")]
@@ -181,6 +218,27 @@ mod tests {
         });
         body.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
         InstanceText::new(&serde_json::from_value(body).unwrap())
+    }
+
+    #[test]
+    fn roles_are_needed_unless_statuses_show_them() {
+        let active = json!({"role": "active"});
+        let backup = json!({"swim_priority": "2"});
+        for (instances, are_needed) in [
+            ([active.clone(), active.clone()], false),
+            ([active.clone(), json!({"status": "critical"})], false),
+            ([active.clone(), json!({"service": "db", "role": "dns_only"})], false),
+            ([active.clone(), json!({"role": "other_zone"})], true),
+            // A selection has left out the instances that get the clients.
+            ([json!({"role": "out_of_reach"}), json!({"role": "out_of_reach"})], true),
+            ([active, json!({"status": "critical", "role": "active"})], true),
+            ([json!({"status": "critical"}), json!({"metadata": backup, "role": "active"})], true),
+            // An agent that reports no roles.
+            ([json!({}), json!({"metadata": backup})], false),
+        ] {
+            let need = InstanceText::need_roles(&instances.clone().map(text));
+            assert_eq!(need, are_needed, "{instances:?}");
+        }
     }
 
     #[test]

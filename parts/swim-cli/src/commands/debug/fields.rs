@@ -23,7 +23,7 @@ pub(super) const MEMBER: &str = "name address state standby incarnation last_upd
     unreachable_since last_seen_ms round_trip_ms paths.datagram.* paths.stream.*";
 /// Lacks tags, metadata, and all text of checks.
 pub(super) const INSTANCE: &str = "service id member member_address address host port weight \
-    priority status host_maintenance avoided stale checks.kind checks.status";
+    priority status host_maintenance avoided stale role failed_deploy checks.kind checks.status";
 pub(super) const INCIDENT: &str = "time type name by reason state incarnation address old_address \
     probe.pings_ms probe.asked_ms probe.relays.* probe.stream.* probe.silence";
 /// Lacks the changes of metadata.

@@ -58,7 +58,7 @@ pub(crate) fn instance(service: &str, member: &str, status: &str) -> InstanceTex
     let reason = if status == "critical" { "http: HTTP 500" } else { "" };
     let [service, id, member, address, status, tags, reason] =
         [service, service, member, "127.0.0.1:80", status, "v2,eu", reason].map(str::to_owned);
-    InstanceText { service, id, member, address, status, tags, priority: None, reason }
+    InstanceText { service, id, member, address, status, tags, reason, ..InstanceText::default() }
 }
 
 /// Returns a state with four members.

@@ -16,6 +16,8 @@ pub(crate) struct Services {
     all: Vec<InstanceRow>,
     /// Indices of those that match the filter.
     rows: Vec<usize>,
+    /// Whether the table needs the column of the roles.
+    pub(crate) has_roles: bool,
     pub(crate) cursor: Cursor,
 }
 
@@ -23,15 +25,16 @@ impl Services {
     /// Replaces the instances. They must be sorted by service.
     pub(crate) fn replace(&mut self, instances: &[InstanceText], filter: &str) {
         let selected = self.selected().cloned();
-        let is_healthy = |it: &&InstanceText| matches!(it.status.as_str(), "passing" | "warning");
+        self.has_roles = InstanceText::need_roles(instances);
         self.all.clear();
         for service in instances.chunk_by(|a, b| a.service == b.service) {
-            let (healthy, total) = (service.iter().filter(is_healthy).count(), service.len());
+            let (healthy, total) =
+                (service.iter().filter(|it| it.is_healthy()).count(), service.len());
             let row = |it: &InstanceText| InstanceRow { instance: it.clone(), healthy, total };
             self.all.extend(service.iter().map(row));
         }
-        // Among equal instances, those of services that are down come first.
-        self.all.sort_by_key(|row| (row.instance.rank(), row.healthy > 0));
+        // Among equal instances, those of services that are down come first, and idle ones last.
+        self.all.sort_by_key(|row| (row.instance.rank(), row.healthy > 0, row.instance.is_idle()));
         self.select(filter, selected);
     }
 
@@ -82,7 +85,8 @@ fn matches(instance: &InstanceText, words: &[String]) -> bool {
     if words.is_empty() {
         return true;
     }
-    let InstanceText { service, id, member, address, status, tags, reason, .. } = instance;
-    let text = format!("{service} {id} {member} {address} {status} {tags} {reason}").to_lowercase();
+    let InstanceText { service, id, member, address, status, tags, role, reason, .. } = instance;
+    let text =
+        format!("{service} {id} {member} {address} {status} {tags} {role} {reason}").to_lowercase();
     words.iter().all(|word| text.contains(word.as_str()))
 }

@@ -23,12 +23,12 @@ pub(super) enum Room {
 }
 
 /// The columns of a table.
-pub(super) struct Columns<const N: usize> {
+pub(super) struct Columns<'a, const N: usize> {
     pub(super) titles: [&'static str; N],
     /// The titles of the columns with names, which keep the parts in which they differ.
     pub(super) names: &'static [&'static str],
     /// The order in which the columns get room. A column can ask again for more.
-    pub(super) claims: &'static [(&'static str, Room)],
+    pub(super) claims: &'a [(&'static str, Room)],
 }
 
 /// The rows on the screen.
@@ -45,7 +45,7 @@ pub(super) fn page_height(area: Rect, total: usize) -> usize {
     if total > lines && lines > 1 { lines - 1 } else { lines }
 }
 
-impl<const N: usize> Columns<N> {
+impl<const N: usize> Columns<'_, N> {
     pub(super) fn draw(&self, frame: &mut Frame<'_>, area: Rect, page: Page<N>, state: &TopState) {
         let Page { mut rows, selected, total } = page;
         let widths = self.widths(&rows, area.width.into());

@@ -11,13 +11,14 @@ use crate::commands::top::services::InstanceRow;
 use crate::commands::top::state::{Pane, TopState};
 use crate::output;
 
-const COLUMNS: Columns<7> = Columns {
-    titles: ["SERVICE", "HEALTHY", "MEMBER", "STATUS", "ADDRESS", "TAGS", "REASON"],
+const COLUMNS: Columns<'_, 8> = Columns {
+    titles: ["SERVICE", "HEALTHY", "MEMBER", "STATUS", "ROLE", "ADDRESS", "TAGS", "REASON"],
     names: &["SERVICE", "MEMBER"],
     claims: &[
         ("SERVICE", UpTo(30)),
         ("MEMBER", UpTo(25)),
         ("STATUS", UpTo(100)),
+        ("ROLE", Whole),
         ("REASON", UpTo(30)),
         ("SERVICE", UpTo(100)),
         ("MEMBER", UpTo(100)),
@@ -33,12 +34,13 @@ const COLUMNS: Columns<7> = Columns {
 fn cells(
     InstanceRow { instance, healthy, total }: &InstanceRow,
     theme: &Theme,
-) -> [Span<'static>; 7] {
+) -> [Span<'static>; 8] {
     [
         Span::raw(instance.name()),
         Span::raw(format!("{healthy}/{total}")),
         Span::raw(output::printable(&instance.member).into_owned()),
         Span::styled(instance.status.clone(), theme.style(&instance.status)),
+        Span::raw(instance.role.clone()),
         Span::raw(instance.address.clone()),
         Span::raw(instance.tags.clone()),
         Span::raw(instance.reason.clone()),
@@ -59,5 +61,8 @@ pub(super) fn draw_services(
         _ => (state.services.worst(height), None),
     };
     let rows = instances.into_iter().map(|row| cells(row, theme)).collect();
-    COLUMNS.draw(frame, area, Page { rows, selected, total }, state);
+    let claims =
+        COLUMNS.claims.iter().filter(|(title, _)| *title != "ROLE" || state.services.has_roles);
+    let claims = Vec::from_iter(claims.copied());
+    Columns { claims: &claims, ..COLUMNS }.draw(frame, area, Page { rows, selected, total }, state);
 }

@@ -12,7 +12,7 @@ use crate::commands::top::state::TopState;
 use crate::output::length::Length;
 use crate::output::member;
 
-const COLUMNS: Columns<8> = Columns {
+const COLUMNS: Columns<'_, 8> = Columns {
     titles: member::HEADER,
     names: &["NAME"],
     claims: &[

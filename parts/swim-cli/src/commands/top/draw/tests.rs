@@ -307,6 +307,23 @@ fn first_screen_has_failing_instances_first() {
 }
 
 #[test]
+fn roles_show_while_the_agent_reports_a_choice() {
+    let mut state = four_members();
+    let mut all = [instance("api", "n1", "passing"), instance("api", "n2", "passing")];
+    (all[0].role, all[1].role) = ("idle, other zone".to_owned(), "gets clients".to_owned());
+    state.on_instances(&all);
+    let expected = [
+        "SERVICE  MEMBER  STATUS   ROLE              TAGS   REASON",
+        "api      n2      passing  gets clients      v2,eu",
+        "api      n1      passing  idle, other zone  v2,eu",
+    ];
+    assert_eq!(screen(&mut state, (60, 24))[10..13], expected);
+    all[0].role = all[1].role.clone();
+    state.on_instances(&all);
+    assert!(!screen(&mut state, (60, 24)).concat().contains("ROLE"));
+}
+
+#[test]
 fn ten_thousand_instances_scroll_filter_and_open() {
     let mut all: Vec<_> =
         (0..10_000).map(|n| instance(&format!("s{n:04}"), "n1", "passing")).collect();
