@@ -3,7 +3,7 @@
 import { el } from './dom.js';
 
 /** Number of items that a list shows at first, and that each click adds. */
-const FIRST_ITEMS = 5;
+export const FIRST_ITEMS = 5;
 const MORE_ITEMS = 100;
 
 export class Folds {

@@ -12,8 +12,16 @@ const STATUSES = {
   maintenance: { rank: 3, state: 'left' },
   passing: { rank: 5, state: 'alive' },
 };
+/** A maintenance is no choice of an operator if a failed deploy has left it. */
+const FAILED_DEPLOY = { rank: 1, state: 'dead' };
 /** The place of a passing instance whose host is avoided. */
 const AVOIDED_RANK = 4;
+
+/** The words for the roles that the agent reports. The page works out none itself. */
+const SERVING_ROLES = { active: 'gets clients', dns_only: 'gets DNS clients', consul_only: 'gets Consul clients' };
+const IDLE_ROLES = {
+  backup: 'idle backup', other_zone: 'idle, other zone', avoided: 'idle, avoided', out_of_reach: 'idle, out of reach',
+};
 
 const AVOIDED = {
   lossy: 'its host loses many packets',
@@ -32,19 +40,25 @@ export const stateOf = (status) => STATUSES[status]?.state ?? 'left';
 
 export const isHealthy = ({ status }) => status === 'passing' || status === 'warning';
 
+export const getsClients = ({ role }) => role in SERVING_ROLES;
+export const isIdle = ({ role }) => role in IDLE_ROLES;
+
+/** Returns the words for the role of an instance, which are empty if it has none. */
+export const roleOf = ({ role }) => SERVING_ROLES[role] ?? IDLE_ROLES[role] ?? role ?? '';
+
 /** The agent omits the default. */
 export const priorityOf = ({ priority }) => priority ?? 1;
 
 /**
  * Returns the instances of an answer with their `rank` and their best `reason`: the worst first, and
- * then those with the best priority.
+ * the idle ones last.
  */
 export function worstFirst(instances) {
   const ranked = instances.map((instance) => {
-    const rank = STATUSES[instance.status]?.rank ?? 0;
+    const rank = (instance.failed_deploy ? FAILED_DEPLOY : STATUSES[instance.status])?.rank ?? 0;
     return { ...instance, reason: reasonOf(instance), rank: instance.avoided ? Math.min(rank, AVOIDED_RANK) : rank };
   });
-  return ranked.sort((a, b) => a.rank - b.rank || priorityOf(a) - priorityOf(b));
+  return ranked.sort((a, b) => a.rank - b.rank || isIdle(a) - isIdle(b) || priorityOf(a) - priorityOf(b));
 }
 
 function reasonOf({ status, reason, host_maintenance: isWholeHost, avoided, stale, checks = [] }) {
@@ -69,27 +83,34 @@ export function labelsOf({ priority, tags, metadata = {} }) {
 }
 
 /** Returns the row of an instance below its service. */
-export function rowOfService(instance) {
+export function rowOfService(instance, showsRole) {
   const { member, reason } = instance;
   const labels = labelsOf(instance);
   const more = labels.length - MAX_LABELS;
   return row(instance, el('a', { href: memberUrl(member), 'data-member': member }, text(member)), {
     labels: more > 0 ? [...labels.slice(0, MAX_LABELS), `and ${more} more`] : labels,
-    reason: reason.length > MAX_REASON_LENGTH ? `${reason.slice(0, MAX_REASON_LENGTH)}…` : reason,
+    reason: shortenedReason(reason),
+    role: showsRole ? roleOf(instance) : '',
   });
+}
+
+/** Cuts a long reason, between two words unless the last one is long. */
+function shortenedReason(reason) {
+  if (reason.length <= MAX_REASON_LENGTH) return reason;
+  return `${reason.slice(0, MAX_REASON_LENGTH + 1).replace(/\s\S{0,30}$/, '')}…`;
 }
 
 /** Returns the row of an instance in the details of its member. */
 export const rowOfMember = (instance) =>
-  row(instance, text(instance.service), { labels: labelsOf(instance), reason: instance.reason });
+  row(instance, text(instance.service), { labels: labelsOf(instance), reason: instance.reason, role: roleOf(instance) });
 
-function row(instance, title, { labels, reason }) {
-  const { service, id, member, status, role } = instance;
-  const state = stateOf(status);
+function row(instance, title, { labels, reason, role }) {
+  const { service, id, member, status } = instance;
+  const state = instance.failed_deploy ? FAILED_DEPLOY.state : stateOf(status);
   return el('li', { class: 'instance', 'data-key': JSON.stringify([member, id]), 'data-state': state },
     el('span', { class: 'chip', 'data-state': state }, printable(status)),
     el('span', { class: 'title' }, title, ' ', id.toLowerCase() === service ? null : text(id, { class: 'muted' }),
-      ...(role ? [' ', el('span', { class: 'tag', 'data-role': role }, role)] : [])),
+      ...(role === '' ? [] : [' ', el('span', { class: getsClients(instance) ? 'tag' : 'tag idle' }, printable(role))])),
     text(addressOf(instance), { class: 'address muted' }),
     el('span', { class: 'tags' }, ...labels.map((label) => text(label, { class: 'pair' }))),
     reason === '' ? null : el('span', { class: 'reason' }, text(reason.replace(/\s+/g, ' '))));

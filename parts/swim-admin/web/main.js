@@ -156,7 +156,7 @@ async function loadInfo() {
   // The panes must agree with the headline.
   const hasChanged = (field) => JSON.stringify(info[field]) !== JSON.stringify(previous?.[field]);
   if (hasChanged('members')) memberSource.hurry();
-  if (hasChanged('services')) serviceSource.hurry();
+  if (hasChanged('services') || hasChanged('affected')) serviceSource.hurry();
   if (hasChanged('affected')) deploySource.hurry();
   showInfo();
 }

@@ -10,6 +10,9 @@ const MIN_STATUS_PREFIX = 3;
 export const plain = (text) => text.normalize('NFKD').toLowerCase().replace(/[\u0300-\u036f]/g, '')
   .replace(SPECIAL_LETTER, (letter) => PLAIN_LETTERS[letter]);
 
+const beginsStatus = (term, statuses) => statuses.some((status) => (
+  term.length < MIN_STATUS_PREFIX ? status === term : status.startsWith(term)));
+
 export class Search {
   /** `typed` is the text of the field. */
   constructor(typed) {
@@ -19,16 +22,26 @@ export class Search {
 
   /** Returns whether each term is in the plain `text`, or begins one of the `statuses`. */
   matches(text, statuses) {
-    const isStatus = (term) => statuses.some((status) => (
-      term.length < MIN_STATUS_PREFIX ? status === term : status.startsWith(term)));
-    return this.terms.every((term) => text.includes(term) || isStatus(term));
+    return this.terms.every((term) => text.includes(term) || beginsStatus(term, statuses));
   }
 
-  /** Returns the items in their order, but first those whose name was typed in full. */
-  exactFirst(items, nameOf) {
+  /**
+   * Returns the items with the best matches first: a whole status, then a whole name, then the start
+   * of a status. Equal matches keep their order.
+   */
+  bestFirst(items, nameOf, statusesOf) {
     if (this.isEmpty) return items;
     const names = new Set([...this.terms, this.terms.join(' ')]);
-    const { exact = [], other = [] } = Object.groupBy(items, (item) => (names.has(plain(nameOf(item))) ? 'exact' : 'other'));
-    return [...exact, ...other];
+    const count = (isCounted) => this.terms.filter(isCounted).length;
+    const scored = items.map((item) => {
+      const statuses = statusesOf(item);
+      return {
+        item,
+        whole: count((term) => statuses.includes(term)),
+        isNamed: names.has(plain(nameOf(item))),
+        begun: count((term) => beginsStatus(term, statuses)),
+      };
+    });
+    return scored.sort((a, b) => b.whole - a.whole || b.isNamed - a.isNamed || b.begun - a.begun).map(({ item }) => item);
   }
 }

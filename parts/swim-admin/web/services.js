@@ -2,14 +2,20 @@
 
 import { getChanged } from './api.js';
 import { byId, el, patch, printable, setText } from './dom.js';
-import { Folds } from './folds.js';
+import { FIRST_ITEMS, Folds } from './folds.js';
 import * as format from './format.js';
-import { addressOf, isHealthy, labelsOf, priorityOf, rowOfService, worstFirst } from './instances.js';
+import {
+  addressOf, getsClients, isHealthy, isIdle, labelsOf, priorityOf, roleOf, rowOfService, worstFirst,
+} from './instances.js';
 import { Pager } from './pager.js';
 import { SERVICES_URL } from './route.js';
 import { Search, plain } from './search.js';
 
 const SERVICES_PER_PAGE = 20;
+/** Number of the first rows of a service that failures leave to the instances that get clients. */
+const MIN_SERVING_ROWS = 2;
+/** The place of a service whose deploy has failed or was missed, which is that of a warning. */
+const DEPLOY_RANK = 1;
 
 const collator = new Intl.Collator('en', { numeric: true });
 
@@ -34,6 +40,14 @@ export class Services {
       event.preventDefault();
       openDetail(link.dataset.member);
     });
+    // A link must lead to the worst services, which a filter or a later page would hide.
+    document.addEventListener('click', (event) => {
+      const link = event.target.closest(`a[href="${SERVICES_URL}"]`);
+      if (link === null || event.ctrlKey || event.metaKey || event.shiftKey) return;
+      byId('service-filter').value = '';
+      this.pager.page = 0;
+      this.show();
+    });
   }
 
   /** Returns the names of the services that are down, are degraded, or have a warning. */
@@ -54,7 +68,8 @@ export class Services {
     // An isolated agent has the instance of a dead member also with its status from before.
     const deadMembers = new Set(dead.map(({ member }) => member));
     const live = [...instances, ...others].filter(({ member }) => !deadMembers.has(member));
-    this.all = groupByService(worstFirst([...live, ...dead]));
+    const all = [...live, ...dead.map((instance) => ({ ...instance, isOnDeadMember: true }))];
+    this.all = groupByService(worstFirst(all), info.affected);
     this.staleCause = stale ? staleCause(info, staleMembers) : null;
     this.show();
   }
@@ -70,9 +85,11 @@ export class Services {
     const search = new Search(byId('service-filter').value);
     const matching = this.all.map((service) => [service, select(service, search)])
       .filter(([, instances]) => instances.length > 0);
-    const shown = this.pager.select(search.exactFirst(matching, ([{ name }]) => name));
+    const statusesOf = ({ statuses }) => statuses;
+    const shown = this.pager.select(
+      search.bestFirst(matching, ([{ name }]) => name, ([, instances]) => instances.flatMap(statusesOf)));
     patch(byId('service-list'), shown.map(([service, instances]) =>
-      this.createItem(service, search.exactFirst(instances, ({ member }) => member))));
+      this.createItem(service, search.bestFirst(instances, ({ member }) => member, statusesOf))));
 
     const total = this.all.reduce((sum, { instances }) => sum + instances.length, 0);
     const some = matching.length < this.all.length ? `${matching.length.toLocaleString('en')} of ` : '';
@@ -86,15 +103,16 @@ export class Services {
   }
 
   /** Creates the item of a service, with the first of the instances that match the filter. */
-  createItem({ name, state, healthy, chosenPriority, instances: all }, instances) {
+  createItem({ name, state, healthy, serving, showsRoles, deployNote, instances: all }, instances) {
     const summary = [
       healthy === 0 ? 'down' : null,
       `${healthy.toLocaleString('en')} of ${all.length.toLocaleString('en')} healthy`,
-      chosenPriority === null ? null : `clients get priority ${chosenPriority}`,
+      showsRoles ? `${serving.toLocaleString('en')} ${serving === 1 ? 'gets' : 'get'} clients` : null,
+      deployNote,
     ].filter((part) => part !== null).join(', ');
     return el('li', { class: 'service', 'data-key': name, 'data-state': state },
       el('h3', {}, el('bdi', {}, printable(name)), ' ', el('span', {}, summary)),
-      ...this.folds.create(name, instances, rowOfService));
+      ...this.folds.create(name, instances, (instance) => rowOfService(instance, showsRoles)));
   }
 }
 
@@ -110,43 +128,70 @@ function staleCause(info, staleMembers) {
 }
 
 /** Groups sorted instances. Services that are down by a failure come first. */
-function groupByService(instances) {
+function groupByService(instances, affected) {
   const services = [...Map.groupBy(instances, ({ service }) => service)].map(([name, group]) => {
     const healthy = group.filter(isHealthy).length;
     const [hasFailure, hasWarning] = ['critical', 'warning'].map((it) => group.some(({ status }) => status === it));
-    let [state, trouble] = [hasWarning ? 'suspect' : 'alive', null];
-    if (healthy === 0) [state, trouble] = [hasFailure ? 'dead' : 'left', 'down'];
+    // A broken version may have registered no instance.
+    const hasFailedDeploy = group.some((it) => it.failed_deploy) || affected?.failed_deploys.names.includes(name);
+    let deployNote = null;
+    if (hasFailedDeploy) deployNote = 'failed deploy';
+    else if (affected?.missed_deploys.names.includes(name)) deployNote = 'missed deploy';
+
+    let [state, trouble] = [hasWarning || deployNote !== null ? 'suspect' : 'alive', null];
+    if (healthy === 0) [state, trouble] = [hasFailure || hasFailedDeploy ? 'dead' : 'left', 'down'];
     else if (hasFailure) [state, trouble] = ['suspect', 'degraded'];
-    const rank = state === 'dead' ? -1 : group[0].rank;
-    return { name, state, trouble, hasWarning, healthy, chosenPriority: assignRoles(group), instances: group, rank };
+    const rank = state === 'dead' ? -1 : Math.min(group[0].rank, deployNote === null ? Infinity : DEPLOY_RANK);
+    // Without an instance that shows the trouble of a deploy, the filter finds it by all of them.
+    const isShown = group.some(({ status }) => status === 'maintenance');
+    const deployWords = deployNote === null || isShown ? [] : [...deployNote.split(' '), hasFailedDeploy && 'failing'];
+    const showsRoles = needRoles(group);
+    const serving = group.filter(getsClients).length;
+    return {
+      name, state, trouble, deployNote, deployWords, hasWarning, healthy, serving, showsRoles, rank,
+      instances: showsRoles ? servingFirst(group) : group,
+    };
   });
   return services.sort((a, b) => a.rank - b.rank || collator.compare(a.name, b.name));
 }
 
-/**
- * Gives a `role` to the healthy instances of a service that has several priorities, and returns the
- * priority that clients get. Returns null if there is no choice to explain.
- */
-function assignRoles(instances) {
-  const healthy = instances.filter(isHealthy);
-  if (healthy.length === 0 || new Set(instances.map(priorityOf)).size === 1) return null;
-  const best = Math.min(...new Set(healthy.map(priorityOf)));
-  const { chosen, idle = [] } = Object.groupBy(healthy, (it) => (priorityOf(it) === best ? 'chosen' : 'idle'));
-  for (const instance of idle) instance.role = 'idle backup';
-  // Among several, each agent also chooses by zone and by network.
-  if (chosen.length === 1) chosen[0].role = 'gets clients';
-  return best;
+/** Returns whether the statuses in view would not show which of these sorted instances get clients. */
+function needRoles(instances) {
+  const withRole = instances.filter(({ role }) => role !== undefined);
+  if (withRole.length === 0) return false;
+  const [first] = withRole;
+  return instances.indexOf(first) >= FIRST_ITEMS
+    || instances.some((it) => priorityOf(it) !== priorityOf(first))
+    || withRole.some((it) => it.role !== first.role || !isHealthy(it) || isIdle(it));
+}
+
+/** Moves instances that get clients to the front, but not so many that they fold the failures away. */
+function servingFirst(instances) {
+  const troubled = instances.filter(({ status }) => status !== 'passing');
+  const front = new Set(instances.filter(getsClients).slice(0, Math.max(FIRST_ITEMS - troubled.length, MIN_SERVING_ROWS)));
+  return [...front, ...instances.filter((it) => !front.has(it))];
+}
+
+/** Returns the words by which the filter finds the status of an instance. */
+function statusWords(instance, { trouble, deployWords }) {
+  const { status, stale, failed_deploy: hasFailedDeploy } = instance;
+  const words = [status, ...roleOf(instance).toLowerCase().split(/,? /), trouble, ...deployWords];
+  words.push(...(isHealthy(instance) ? ['healthy', 'up'] : ['unhealthy']));
+  if (status === 'critical' || hasFailedDeploy) words.push('failing', 'failed', 'failure');
+  if (hasFailedDeploy) words.push('deploy');
+  if (instance.isOnDeadMember) words.push('dead');
+  if (getsClients(instance)) words.push('active');
+  if (stale) words.push('stale');
+  return words.filter(Boolean);
 }
 
 /** Returns the instances of a service that a search finds. */
-function select({ instances, trouble }, search) {
-  if (search.isEmpty) return instances;
-  return instances.filter((instance) => {
-    const { service, id, member, status, reason, role = '' } = instance;
-    instance.filterText ??= plain([service, id, member, addressOf(instance), ...labelsOf(instance), reason].join('\n'));
-    const statuses = [status, ...role.split(' '), trouble ?? ''];
-    if (status === 'critical') statuses.push('failing');
-    if (isHealthy(instance)) statuses.push('healthy');
-    return search.matches(instance.filterText, statuses);
+function select(service, search) {
+  if (search.isEmpty) return service.instances;
+  return service.instances.filter((instance) => {
+    const { id, member, reason } = instance;
+    instance.filterText ??= plain([service.name, id, member, addressOf(instance), ...labelsOf(instance), reason].join('\n'));
+    instance.statuses ??= statusWords(instance, service);
+    return search.matches(instance.filterText, instance.statuses);
   });
 }

@@ -5,6 +5,9 @@ import { plain } from './search.js';
 
 export const STATES = ['alive', 'suspect', 'dead', 'left'];
 
+/** Further words by which the filter finds a state. */
+const STATE_WORDS = { alive: ['healthy', 'up'], suspect: ['suspected', 'unhealthy'], dead: ['down', 'failed', 'unhealthy'] };
+
 /** Up to this number of members, each request loads all of them. */
 const SMALL_CLUSTER = 300;
 /** Maximum number of names in one request. */
@@ -105,7 +108,8 @@ function prepare(member) {
   member.pairs = pairs;
   member.filterText = plain([member.name, member.address, ...pairs].join('\n'));
   member.statuses = [
-    member.state, member.standby && 'standby', member.unreachable_since && 'unreachable', member.paths.stream?.state,
+    member.state, ...STATE_WORDS[member.state] ?? [],
+    member.standby && 'standby', member.unreachable_since && 'unreachable', member.paths.stream?.state,
   ].filter(Boolean);
   return member;
 }

@@ -148,7 +148,7 @@ export class Table {
       && search.matches(member.filterText, member.statuses));
     const { column, descending } = this.sort;
     matching.sort((a, b) => (descending ? -1 : 1) * column.compare(a, b) || byName(a, b));
-    this.membersOnPage = this.pager.select(search.exactFirst(matching, ({ name }) => name));
+    this.membersOnPage = this.pager.select(search.bestFirst(matching, ({ name }) => name, ({ statuses }) => statuses));
     this.arrangeRows();
     this.updateRows();
     this.showCounts(all, matching.length);

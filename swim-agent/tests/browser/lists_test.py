@@ -121,6 +121,17 @@ class Filters(ListTest):
             self.assertEqual(found[:3], ["web", "api-web-1", "api-web-2"])
         self.assertEqual(self.text("#member-count"), "201 members")
 
+    def test_status_ranks_before_a_name(self) -> None:
+        instances = [instance("down", 1), instance("downloads", 1, "warning"), instance("main", 1)]
+        members = named("dead", "deadline", "z")
+        members[2]["state"] = "dead"
+        self.with_instances([*instances, instance("web", 1, "maintenance")], members)
+        self.assertEqual(self.services_with("down"), ["web", "down", "downloads"])
+        self.assertEqual(self.services_with("dow"), ["web", "downloads", "down"])
+        self.assertEqual(self.services_with("main"), ["main", "web"], "it only begins a status")
+        self.one("#head .name button").click()
+        self.assertEqual(self.members_with("dead"), ["z", "dead", "deadline"])
+
     def test_each_status_finds_its_services(self) -> None:
         self.with_instances(
             [
@@ -132,25 +143,33 @@ class Filters(ListTest):
                 instance("e", 1, "maintenance"),
                 instance("f", 1) | {"avoided": "lossy"},
                 instance("g", 1) | {"stale": True},
-                instance("h", 1),
-                instance("h", 2) | {"priority": 2},
+                instance("h", 1) | {"role": "active"},
+                instance("h", 2) | {"priority": 2, "role": "backup"},
+                instance("i", 1, "maintenance") | {"failed_deploy": True},
             ]
         )
         for status, services in {
-            "down": "ade",
+            "down": "adei",
             "degraded": "b",
-            "failing": "ab",
-            "fail": "ab",
+            "failing": "abi",
+            "failed": "abi",
+            "fail": "abi",
+            "failed deploy": "i",
+            "unhealthy": "abdei",
             "critical": "ab",
             "warning": "c",
             "starting": "d",
-            "maintenance": "e",
+            "maintenance": "ei",
             "avoided": "f",
             "stale": "g",
             "backup": "h",
+            "idle": "h",
+            "active": "h",
+            "gets clients": "h",
+            "up": "bcfgh",
             "passing": "bfgh",
             "healthy": "bcfgh",
-            "down failing": "a",
+            "down failing": "ai",
         }.items():
             self.assertEqual("".join(sorted(self.services_with(status))), services, status)
 
@@ -164,6 +183,9 @@ class Filters(ListTest):
         for status, names in {
             "suspect": "u",
             "dead": "v",
+            "down": "v",
+            "unhealthy": "vu",
+            "healthy": "xy",
             "left": "w",
             "alive": "xy",
             "standby": "x",

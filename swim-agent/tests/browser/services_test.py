@@ -9,9 +9,19 @@ from typing import Any
 from page_test import INFO, member
 from support import FakeAgent, PageTest, until
 
+from lab.waiting import LIMIT, seconds_until
+
 # Returns a line for each service and each instance below an element.
 LINES = """return [...document.querySelectorAll(`${arguments[0]} :is(.service h3, .instance)`)]
     .map((line) => line.innerText.replace(/\\s+/g, ' '))"""
+# Returns the words of an element's text that lie on more than one line.
+BROKEN_WORDS = """const text = document.querySelector(arguments[0]).firstChild;
+    return [...text.data.matchAll(/\\S+/g)].filter(({ 0: word, index }) => {
+        const range = new Range();
+        range.setStart(text, index);
+        range.setEnd(text, index + word.length);
+        return range.getClientRects().length > 1;
+    }).map(([word]) => word)"""
 
 
 def instance(service: str, number: int, status: str = "passing") -> dict[str, Any]:
@@ -25,10 +35,13 @@ def instance(service: str, number: int, status: str = "passing") -> dict[str, An
     }
 
 
-class Services(PageTest):
-    def until_lines(self, *lines: str, below: str = "#services") -> None:
-        until(f"the lines are {lines}", lambda: self.js(LINES, below) == list(lines))
+class ServiceTest(PageTest):
+    def until_lines(self, *lines: str, below: str = "#services", limit: float = LIMIT) -> None:
+        seconds_until(lambda: self.js(LINES, below) == list(lines), limit)
+        self.assertEqual(self.js(LINES, below), list(lines))
 
+
+class Services(ServiceTest):
     def test_services_show_their_failing_checks_as_text(self) -> None:
         a, b = self.cluster("a", "b")
         self.open(a)
@@ -146,21 +159,21 @@ class Services(PageTest):
         b.swim("service", "pass", "db")
         self.open(a)
         self.until_lines(
-            "db 2 of 2 healthy, clients get priority 1",
+            "db 2 of 2 healthy, 1 gets clients",
             "passing b gets clients 127.0.0.1:2",
             "passing a idle backup 127.0.0.1:1 priority 2",
         )
         self.picture("primary")
         b.swim("service", "fail", "db", "--output=full")
         self.until_lines(
-            "db 1 of 2 healthy, clients get priority 2",
-            "critical b 127.0.0.1:2 ttl: full",
+            "db 1 of 2 healthy, 1 gets clients",
             "passing a gets clients 127.0.0.1:1 priority 2",
+            "critical b 127.0.0.1:2 ttl: full",
         )
         self.emulate(390, 900)
         self.picture("backup-phone")
 
-    def test_instance_that_a_deploy_holds_out_shows_why(self) -> None:
+    def test_failed_deploy_looks_like_a_problem(self) -> None:
         config = self.lab.folder / "deploy.toml"
         handler = ["filter = 'query:deploy'", "command = 'exit 1'", "drain = 'web'"]
         config.write_text("\n".join(["[[event_handlers]]", *handler, "drain_wait = '0s'"]))
@@ -173,13 +186,57 @@ class Services(PageTest):
         b.run("query", "deploy", "v2", "--member=b", "--timeout=1m")
         why = "deploy failed: command ended with exit status: 1"
         held = f"maintenance b 127.0.0.1:80 {why}"
-        self.until_lines("web 1 of 2 healthy", held, "passing a 127.0.0.1:80")
+        title = "web 1 of 2 healthy, failed deploy"
+        self.until_lines(title, held, "passing a 127.0.0.1:80")
+        states = "return [...document.querySelectorAll('.service, .instance')].map((it) => it.dataset.state)"
+        self.assertEqual(self.js(states), ["suspect", "dead", "alive"])
         until("it is named", lambda: self.text("#headline-note") == "2 alive; failed deploy: web")
         self.picture("deploy")
-        self.one("#service-filter").send_keys("deploy")
-        self.until_lines("web 1 of 2 healthy", held)
+        for word in ["failing", "deploy"]:
+            self.one("#service-filter").clear()
+            self.one("#service-filter").send_keys(word)
+            self.until_lines(title, held)
         self.one("#service-list a").click()
         self.until_lines(f"maintenance web 127.0.0.1:80 {why}", below="#detail")
+        self.close_details()
+        b.swim("service", "maintenance", "web", "off")
+        self.one("#to-services").click()
+        self.until_lines("web 2 of 2 healthy", "passing a 127.0.0.1:80", "passing b 127.0.0.1:80")
+
+    def test_words_of_a_reason_stay_whole(self) -> None:
+        a = self.agent("a")
+        a.swim("service", "add", "web", "--port=80", "--check-ttl=1h")
+        reason = "the checkout cannot reach its payment provider, whose certificate has expired"
+        a.swim("service", "fail", "web", f"--output={reason} {reason} {reason}")
+        self.emulate(390, 900)
+        self.open(a)
+        until("the reason is shown", lambda: reason in self.text("#service-list"))
+        self.assertTrue(self.text("#service-list .reason").endswith("has expired\u2026"))
+        self.assertEqual(self.js(BROKEN_WORDS, "#service-list .reason bdi"), [])
+        self.picture("reason-phone")
+        self.one("#service-list a").click()
+        self.until_details("a", reason)
+        self.assertEqual(self.js(BROKEN_WORDS, "#detail .instance .reason bdi"), [])
+
+    def test_link_of_the_headline_ends_the_filter(self) -> None:
+        a = self.agent("a")
+        a.swim("service", "add", "db", "--port=1")
+        a.swim("service", "add", "web", "--port=80", "--check-ttl=1h")
+        a.swim("service", "fail", "web", "--output=full")
+        self.emulate(390, 600)
+        self.open(a)
+        self.until_headline("failure", "1 service instance failing")
+        db = ["db 1 of 1 healthy", "passing a 127.0.0.1:1"]
+        web = ["web down, 0 of 1 healthy", "critical a 127.0.0.1:80 ttl: full"]
+        self.until_lines(*web, *db)
+        # The second click does not change the URL.
+        for _ in range(2):
+            self.one("#service-filter").send_keys("db")
+            self.until_lines(*db)
+            self.js("scrollTo(0, 0)")
+            self.one("#headline a").click()
+            self.until_lines(*web, *db)
+            until("the failure is in view", lambda: self.is_in_view(".instance"))
 
     def test_url_of_the_services_says_that_there_are_none(self) -> None:
         self.driver.get(f"{self.agent('a').url}#services")
