@@ -7,6 +7,7 @@ import urllib.request
 from typing import Any
 
 from page_test import INFO, member
+from selenium.common.exceptions import WebDriverException
 from support import FakeAgent, PageTest, until
 
 from lab.waiting import LIMIT, seconds_until
@@ -229,12 +230,18 @@ class Services(ServiceTest):
         db = ["db 1 of 1 healthy", "passing a 127.0.0.1:1"]
         web = ["web down, 0 of 1 healthy", "critical a 127.0.0.1:80 ttl: full"]
         self.until_lines(*web, *db)
+
+        def click_link() -> bool:
+            self.one("#headline a").click()
+            return True
+
         # The second click does not change the URL.
         for _ in range(2):
             self.one("#service-filter").send_keys("db")
             self.until_lines(*db)
             self.js("scrollTo(0, 0)")
-            self.one("#headline a").click()
+            # On a busy machine, the headline lacks its links while its data is old.
+            until("the link is clicked", click_link, ignore=(WebDriverException,))
             self.until_lines(*web, *db)
             until("the failure is in view", lambda: self.is_in_view(".instance"))
 
