@@ -100,9 +100,12 @@ function shortenedReason(reason) {
   return `${reason.slice(0, MAX_REASON_LENGTH + 1).replace(/\s\S{0,30}$/, '')}…`;
 }
 
-/** Returns the row of an instance in the details of its member. */
-export const rowOfMember = (instance) =>
-  row(instance, text(instance.service), { labels: labelsOf(instance), reason: instance.reason, role: roleOf(instance) });
+/** Returns the row of an instance in the details of its member. The usual role is left out. */
+export function rowOfMember(instance) {
+  const isUsual = instance.role === 'active' && isHealthy(instance) && instance.priority === undefined;
+  const role = isUsual ? '' : roleOf(instance);
+  return row(instance, text(instance.service), { labels: labelsOf(instance), reason: instance.reason, role });
+}
 
 function row(instance, title, { labels, reason, role }) {
   const { service, id, member, status } = instance;
