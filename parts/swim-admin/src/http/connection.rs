@@ -197,11 +197,6 @@ impl Progress {
         state.wake();
     }
 
-    /// Returns whether the connection is open. Only the listener holds the state of a closed one.
-    pub(crate) fn is_open(&self) -> bool {
-        Arc::strong_count(&self.state) > 1
-    }
-
     /// Returns whether a request has begun to run, and its response is not produced yet.
     pub(crate) fn has_running_request(&self) -> bool {
         matches!(lock(&self.state).phase, Phase::Body(_) | Phase::Response)

@@ -6,14 +6,16 @@
 //! waits, the listener therefore evicts the connection that has been silent longest. Keep-alive is
 //! off during that time: a connection closes after its response.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::mem::MaybeUninit;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use swim_cluster::internal::lock;
 use swim_util::input_end::InputEnd;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -39,14 +41,31 @@ pub(crate) trait Accept {
     fn accept(&mut self) -> impl Future<Output = (Self::Stream, Peer)> + Send;
 }
 
+/// The progress of each open connection, by its number.
+type OpenConnections = Arc<Mutex<BTreeMap<u64, Progress>>>;
+
+/// Lists a connection until it closes. The state of a closed one has the waker of its task, and
+/// would keep that task's memory.
+struct Listed {
+    connections: OpenConnections,
+    number: u64,
+}
+
+impl Drop for Listed {
+    fn drop(&mut self) {
+        lock(&self.connections).remove(&self.number);
+    }
+}
+
 /// A listener with a maximum number of open connections.
 pub(crate) struct LimitedListener<L> {
     listener: L,
     /// A permit for each connection that may still be accepted.
     free: Arc<Semaphore>,
     large_heads: Arc<Semaphore>,
-    /// Progress of each open connection.
-    connections: Vec<Progress>,
+    connections: OpenConnections,
+    /// Number of connections so far.
+    accepted: u64,
     /// Whether a client waits until a connection closes.
     is_client_waiting: Arc<AtomicBool>,
     /// Number of connections that timed out during a request or were evicted.
@@ -59,7 +78,8 @@ impl<L: Accept> LimitedListener<L> {
             listener,
             free: Arc::new(Semaphore::new(max_connections)),
             large_heads: Arc::new(Semaphore::new(MAX_LARGE_HEADS)),
-            connections: Vec::new(),
+            connections: Arc::default(),
+            accepted: 0,
             is_client_waiting: Arc::default(),
             dropped,
         }
@@ -73,12 +93,7 @@ impl<L: Accept> LimitedListener<L> {
         }
         self.is_client_waiting.store(true, Relaxed);
         let permit = loop {
-            let connections = self.connections.iter();
-            let silent =
-                connections.filter_map(|progress| Some((progress.silent_since()?, progress)));
-            if let Some((_, progress)) = silent.min_by_key(|(since, _)| *since) {
-                progress.evict();
-            }
+            self.evict_longest_silent();
             let permit = Arc::clone(&self.free).acquire_owned();
             if let Ok(permit) = timeout(EVICTION_INTERVAL, permit).await {
                 // The semaphore is never closed, so this is always a permit.
@@ -89,13 +104,21 @@ impl<L: Accept> LimitedListener<L> {
         permit
     }
 
+    fn evict_longest_silent(&self) {
+        let connections = lock(&self.connections);
+        let silent = connections.values().filter_map(|it| Some((it.silent_since()?, it)));
+        if let Some((_, progress)) = silent.min_by_key(|(since, _)| *since) {
+            progress.evict();
+        }
+    }
+
     pub(super) async fn accept(&mut self) -> (LimitedConnection<L::Stream>, Peer) {
         let (stream, peer) = self.listener.accept().await;
-        self.connections.retain(Progress::is_open);
         let permit = self.acquire_permit().await;
         let progress =
             Progress::new(Arc::clone(&self.is_client_waiting), Arc::clone(&self.large_heads));
-        self.connections.push(progress.clone());
+        self.accepted += 1;
+        lock(&self.connections).insert(self.accepted, progress.clone());
         let connection = LimitedConnection {
             stream,
             timer: Box::pin(sleep_until(progress.deadline())),
@@ -103,6 +126,7 @@ impl<L: Accept> LimitedListener<L> {
             input_end: InputEnd::default(),
             read_ahead: Vec::new(),
             dropped: Arc::clone(&self.dropped),
+            _listed: Listed { connections: Arc::clone(&self.connections), number: self.accepted },
             _permit: permit,
         };
         (connection, peer)
@@ -119,6 +143,7 @@ pub(crate) struct LimitedConnection<S> {
     /// Ends at the deadline of `progress`.
     timer: Pin<Box<Sleep>>,
     dropped: Arc<AtomicU64>,
+    _listed: Listed,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -277,6 +302,16 @@ mod tests {
         assert_eq!(start.elapsed().as_secs(), 180);
         drop(connection);
         accept(&mut listener).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn closed_connection_leaves_no_state() {
+        let mut listener = listener(2);
+        let (first, second) = (accept(&mut listener).await, accept(&mut listener).await);
+        drop(first);
+        assert_eq!(Vec::from_iter(lock(&listener.connections).keys().copied()), [2]);
+        drop(second);
+        assert!(lock(&listener.connections).is_empty());
     }
 
     #[tokio::test(start_paused = true)]
