@@ -45,7 +45,9 @@ impl Publisher {
 
     /// Returns the error that [`write`](Self::write) would return now, and changes nothing.
     pub(crate) async fn check(&self, updates: &[Update]) -> Result<(), KvError> {
-        self.node.kv().check(self.without_reasons(updates)).await
+        let batch =
+            if updates.is_empty() { Batch::default() } else { self.without_reasons(updates) };
+        self.node.kv().check(batch).await
     }
 
     /// Writes all of the updates, or after an error none.
@@ -53,7 +55,12 @@ impl Publisher {
         let kv = self.node.kv();
         let (batch, explained) = self.with_reasons(updates);
         if kv.update(|it| *it = self.with_staged(batch)).await.is_ok() {
-            self.explained = explained;
+            updates.iter().for_each(|(id, _)| drop(self.explained.remove(id)));
+            self.explained.extend(explained);
+            debug_assert!(
+                updates.is_empty() || size_of_reasons(self.explained.values()) <= REASON_BYTES,
+                "the reasons stay within their share of the keys"
+            );
             self.staged.clear();
             return Ok(());
         }
@@ -84,10 +91,15 @@ impl Publisher {
         batch
     }
 
+    /// Also returns the updates whose reason has room.
     fn with_reasons(&self, updates: &[Update]) -> (Batch, Explained) {
-        let (mut batch, mut explained) = (Batch::default(), self.explained.clone());
-        updates.iter().for_each(|(id, _)| drop(explained.remove(id)));
-        let mut room = REASON_BYTES - explained.values().map(|it| it.reason.size()).sum::<usize>();
+        let (mut batch, mut explained) = (Batch::default(), Explained::new());
+        if updates.is_empty() {
+            return (batch, explained);
+        }
+        let replaced = updates.iter().filter_map(|(id, _)| self.explained.get(id));
+        let mut room =
+            REASON_BYTES + size_of_reasons(replaced) - size_of_reasons(self.explained.values());
         for (id, update) in updates {
             match update {
                 Some(it) if (1..=room).contains(&it.reason.size()) => {
@@ -98,10 +110,6 @@ impl Publisher {
                 _ => put_without_reason(&mut batch, id, update.as_ref()),
             }
         }
-        debug_assert!(
-            explained.values().map(|it| it.reason.size()).sum::<usize>() <= REASON_BYTES,
-            "the reasons stay within their share of the keys"
-        );
         (batch, explained)
     }
 
@@ -116,6 +124,10 @@ impl Publisher {
         }
         batch
     }
+}
+
+fn size_of_reasons<'a>(publications: impl Iterator<Item = &'a Publication>) -> usize {
+    publications.map(|it| it.reason.size()).sum()
 }
 
 fn put_without_reason(batch: &mut Batch, id: &str, update: Option<&Publication>) {

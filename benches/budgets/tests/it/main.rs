@@ -8,6 +8,7 @@ mod memory;
 mod nodes;
 mod own_services;
 mod profiles;
+mod registrations;
 mod seal_allocations;
 mod services;
 mod support;

@@ -68,6 +68,11 @@ impl Turn {
         self.access(Files::read).await
     }
 
+    /// Returns true unless the files are lost, or may lack a part of the last write.
+    pub(crate) fn is_intact(&self) -> bool {
+        self.files.as_deref().and_then(Option::as_ref).is_none_or(Files::is_intact)
+    }
+
     /// Replaces the contents, unless the files have them already.
     pub(crate) async fn write(&mut self, stored: Stored) -> io::Result<()> {
         match self.files.as_deref() {

@@ -5,27 +5,46 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize as _;
-use serde_json::{Map, Value, json};
+use serde::{Deserialize as _, Serialize, Serializer};
+use serde_json::{Map, Value};
 
+use super::entries::{Entry, hash};
 use crate::echo::Echo;
-use crate::hash::fnv1a;
 use crate::service::Service;
 
 /// The key at the top of the file. It has a list of pairs, like the reasons of maintenance.
 const KEY: &str = "consul_fields";
 
-/// The stored echoes by the hashes of their services.
-pub(super) struct Echoes(BTreeMap<String, Echo>);
-
-fn hash(service: &Service) -> String {
-    format!("{:032x}", fnv1a(&serde_json::to_string(service).unwrap_or_default()))
-}
+/// The stored echoes by the hashes of their services. They serialize as a part of the file's top.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Echoes(BTreeMap<u128, Echo>);
 
 impl Echoes {
-    pub(super) fn read(top: &Map<String, Value>) -> Self {
-        let pairs = top.get(KEY).and_then(Value::as_array).into_iter().flatten();
-        Self(pairs.filter_map(|it| <(String, Echo)>::deserialize(it).ok()).collect())
+    /// Removes the echoes from the top of the file.
+    pub(super) fn take(top: &mut Map<String, Value>) -> Self {
+        let pairs = top.remove(KEY);
+        let parse = |pair| {
+            let (hash, echo) = <(String, Echo)>::deserialize(pair).ok()?;
+            Some((u128::from_str_radix(&hash, 16).ok()?, echo))
+        };
+        Self(pairs.iter().filter_map(Value::as_array).flatten().filter_map(parse).collect())
+    }
+
+    /// Collects the echoes of these services. Of two equal definitions, the later one counts.
+    pub(super) fn of<'a>(entries: impl Iterator<Item = &'a Entry>) -> Self {
+        let mut echoes = BTreeMap::new();
+        for entry in entries {
+            let echo = entry.service.as_ref().map(|it| it.echo).unwrap_or_default();
+            if echo != Echo::default() {
+                echoes.extend(entry.hash().map(|hash| (hash, echo)));
+            // Most agents have no echo, and need no hash.
+            } else if !echoes.is_empty()
+                && let Some(hash) = entry.hash()
+            {
+                echoes.remove(&hash);
+            }
+        }
+        Self(echoes)
     }
 
     pub(super) fn restore(&self, mut service: Service) -> Service {
@@ -36,18 +55,17 @@ impl Echoes {
     }
 }
 
-/// Writes the echoes of these services. Of two equal definitions, the later one counts.
-pub(super) fn write<'a>(top: &mut Map<String, Value>, services: impl Iterator<Item = &'a Service>) {
-    // Most services have no echo, and need no hash.
-    let mut echoes: BTreeMap<&str, BTreeMap<String, Echo>> = BTreeMap::new();
-    for service in services {
-        if service.echo != Echo::default() || echoes.contains_key(service.id()) {
-            echoes.entry(service.id()).or_default().insert(hash(service), service.echo);
-        }
+impl Serialize for Echoes {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let pairs = Vec::from_iter(self.0.iter().map(|(hash, echo)| (Hex(*hash), echo)));
+        to.collect_map((!pairs.is_empty()).then_some((KEY, pairs)))
     }
-    let pairs = echoes.into_values().flatten().filter(|(_, echo)| *echo != Echo::default());
-    match Vec::from_iter(pairs) {
-        pairs if pairs.is_empty() => top.remove(KEY),
-        pairs => top.insert(KEY.to_owned(), json!(pairs)),
-    };
+}
+
+struct Hex(u128);
+
+impl Serialize for Hex {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_str(&format_args!("{:032x}", self.0))
+    }
 }
