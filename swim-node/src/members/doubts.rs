@@ -6,8 +6,8 @@
 
 use std::time::{Duration, Instant};
 
-use swim_core::MemberState;
 use swim_core::engine::MemberIdx;
+use swim_core::{Incarnation, MemberState};
 
 use super::Members;
 use crate::members::member_view::MemberView;
@@ -31,11 +31,22 @@ impl Members {
         self.refuted = Some(now);
     }
 
+    /// Notes that this node sends its record of this incarnation to a member, with a ping.
+    pub(crate) fn await_ack(&mut self, at: MemberIdx, name: &str, incarnation: Incarnation) {
+        self.change(at, name, |member| member.presence.await_ack(incarnation));
+    }
+
     /// Notes that a member has answered a probe. Returns true if that changes the snapshot.
     pub(crate) fn record_ack(&mut self, at: MemberIdx, name: &str) -> bool {
-        let is_news =
+        let ends_doubt =
             |it: &MemberView| it.state == MemberState::Alive && it.unanswered_for().is_some();
-        self.at(at).is_some_and(is_news)
-            && self.change(at, name, |member| member.presence.set_unanswered(None)).is_some()
+        let record = |member: &mut MemberView| {
+            if ends_doubt(member) {
+                member.presence.set_unanswered(None);
+            }
+            member.presence.record_ack();
+        };
+        self.at(at).is_some_and(|it| ends_doubt(it) || it.presence.is_ack_awaited())
+            && self.change(at, name, record).is_some()
     }
 }
