@@ -142,6 +142,11 @@ impl GroupCalls {
         calls
     }
 
+    /// Returns the number of live calls that share the entry of this one.
+    pub(crate) fn count_equal(&self, call: Call) -> usize {
+        self.entries.values().filter(|it| it.call.has_entry_of(call)).count()
+    }
+
     pub(crate) fn text(&self) -> String {
         self.announced().iter().map(Call::to_string).collect()
     }

@@ -46,9 +46,8 @@ impl Announcement {
 
     /// Lets the node's task announce the calls that are live by then. So the order does not matter.
     fn send(&self) {
-        let Some(commands) = self.commands.upgrade() else { return };
         let (node, call) = (Arc::clone(&self.node), self.call);
-        let command = Command::Call(Box::new(move |core, now| {
+        self.submit(Command::Call(Box::new(move |core, now| {
             let (text, members) = (lock(&node.group_calls).text(), core.members().clone());
             let is_in_group = |member: &&MemberView| {
                 let calls = Call::all_of(member);
@@ -58,7 +57,19 @@ impl Announcement {
             let first = members.views().live().filter(is_in_group).take(SENT_FIRST);
             core.announce_calls(now, &text, &Vec::from_iter(first.map(MemberView::name)));
             Box::new(|| ())
-        }));
+        })));
+    }
+
+    /// Lets the node's task send its record to these members, and probe them.
+    pub(super) fn probe(&self, names: Vec<Arc<str>>) {
+        self.submit(Command::Call(Box::new(move |core, now| {
+            core.probe_with_record(now, &Vec::from_iter(names.iter().map(|it| &**it)));
+            Box::new(|| ())
+        })));
+    }
+
+    fn submit(&self, command: Command) {
+        let Some(commands) = self.commands.upgrade() else { return };
         if let Err(TrySendError::Full(command)) = commands.try_send(command) {
             self.node.runtime.spawn(boxed(async move { drop(commands.send(command).await) }));
         }

@@ -25,6 +25,9 @@ use crate::util::panics::catch;
 /// # }
 /// ```
 ///
+/// A member takes work once a quorum has answered it, after its call or the end of its standby. That
+/// takes one round trip. Four answers are enough in any group.
+///
 /// The callers count for the quorum, also in [standby](crate::Node::set_standby). A group without a
 /// name also counts members in standby that make no call, unless they are observers or make a
 /// named call of the same kind. A member of 0.12.0 counts as a caller of each such group.
@@ -45,7 +48,8 @@ pub struct Group {
 
 impl Group {
     /// Creates a group that works while more than half of `size` members are live, so only on one
-    /// side of a partition. Raise `size` before you add members. With 1, each side works.
+    /// side of a partition. Raise `size` before you add members: a node only logs a warning if
+    /// the group has enough members for two quorums. With 1, each side works.
     pub fn of(size: usize) -> Self {
         let (size, stable_for) = (watch::Sender::new(size), Duration::from_secs(10));
         Self { size, name: None, is_observer: false, filter: None, stable_for }
@@ -53,6 +57,9 @@ impl Group {
 
     /// Separates this group from all others. Only members that call with this name count, and a
     /// healthy leader keeps the lead when another member joins.
+    ///
+    /// A job and a set of shards may share a name. Two jobs or two sets may not: both calls get the
+    /// same work, and the second one logs a warning.
     ///
     /// A node announces each call in its record. Eleven named sets of 1,024 shards or 15 named jobs
     /// fit beside the default [`metadata_limit`](crate::Options::metadata_limit), whatever the
@@ -89,8 +96,13 @@ impl Group {
         Self { filter: Some(Arc::new(keep)), ..self }
     }
 
-    /// Sets how long a member and the quorum must have been live before that member leads. The
-    /// default of ten seconds keeps the lead from a member in a crash loop. Shards do not wait.
+    /// Sets how long a member, and enough callers for a quorum, must have been live before that
+    /// member leads. The default is ten seconds. Shards do not wait.
+    ///
+    /// The time counts from the join, and not from the call. So it keeps the lead from a member
+    /// that crashes soon after each start. If your program makes its call later, start it in
+    /// [standby](crate::Node::set_standby) or [name](Self::named) the group. It then does not take
+    /// the lead from a healthy member at once.
     pub fn stable_for(self, stable_for: Duration) -> Self {
         Self { stable_for, ..self }
     }

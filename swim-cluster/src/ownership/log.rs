@@ -1,5 +1,6 @@
 //! Logs once what a group lacks, and each change of its lead.
 
+use std::fmt;
 use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,11 +20,46 @@ const SPARE_TIME: Duration = Duration::from_secs(180);
 pub(super) enum Lack {
     Room,
     Join,
-    Quorum { live: usize, size: usize },
+    Quorum { live: usize, size: usize, outsiders: Outsiders },
     ServingMajority { serving: usize, size: usize },
     ServingMember,
     EqualCount { own: u32, other: u32 },
+    LargerSize { live: usize, size: usize },
     SpareMember { live: usize, size: usize },
+}
+
+/// The live members that do not count for a quorum.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Outsiders {
+    /// The two reasons for this node.
+    pub(super) is_observer: bool,
+    pub(super) is_rejected: bool,
+    /// The numbers of other members.
+    pub(super) rejected: usize,
+    pub(super) without_call: usize,
+}
+
+/// Writes each reason after a semicolon.
+impl fmt::Display for Outsiders {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_observer {
+            f.write_str("; this node is an observer, and does not count")?;
+        } else if self.is_rejected {
+            f.write_str("; `among` rejects this node")?;
+        }
+        if self.rejected > 0 {
+            write!(f, "; other live members that `among` rejects: {}", self.rejected)?;
+        }
+        if self.without_call > 0 {
+            write!(
+                f,
+                "; other live members that make no call for this group: {}",
+                self.without_call
+            )?;
+            f.write_str(" (check that its name is the same on each)")?;
+        }
+        Ok(())
+    }
 }
 
 impl Lack {
@@ -37,7 +73,7 @@ impl Lack {
     }
 
     fn stops_work(self) -> bool {
-        !matches!(self, Self::SpareMember { .. })
+        !matches!(self, Self::LargerSize { .. } | Self::SpareMember { .. })
     }
 
     fn message(self) -> String {
@@ -47,9 +83,10 @@ impl Lack {
                 make fewer calls, or lower `metadata_limit`"
                 .to_owned(),
             Self::Join => "the group has no quorum, because this node has not joined".to_owned(),
-            Self::Quorum { live, size } => {
-                format!("the group has no quorum: {live} of {size} live, {} needed", needed(size))
-            }
+            Self::Quorum { live, size, outsiders } => format!(
+                "the group has no quorum: {live} of {size} live, {} needed{outsiders}",
+                needed(size)
+            ),
             Self::ServingMajority { serving, size } => format!(
                 "the shards wait for a majority: {serving} of {size} out of standby, {} needed",
                 needed(size)
@@ -57,6 +94,10 @@ impl Lack {
             Self::ServingMember => "no member of the group is out of standby".to_owned(),
             Self::EqualCount { own, other } => format!(
                 "this node gets no work: it has {own} shards and the group works with {other}"
+            ),
+            Self::LargerSize { live, size } => format!(
+                "the group has {live} live members, but its size on this node is {size}, so both \
+                 sides of a partition could work: raise the size on each member"
             ),
             Self::SpareMember { live, size } => format!(
                 "the group has no member to spare: {live} of {size} live, {} needed",
@@ -118,6 +159,14 @@ impl GroupLog {
         tracing::warn!(
             "this node cannot announce its calls, and a member with the same settings gets work \
              without a call: lower `metadata_limit`"
+        );
+    }
+
+    pub(super) fn warn_of_equal_call(&self) {
+        let _entered = self.span().entered();
+        tracing::warn!(
+            "this node already makes this call, so both get the same work, and it passes on only \
+             when both have ended: give each call its own name"
         );
     }
 

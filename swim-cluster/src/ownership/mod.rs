@@ -13,6 +13,7 @@ mod guard;
 mod lead;
 mod leader;
 mod log;
+mod offer;
 mod owner;
 mod placement;
 mod roster;

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use super::filtered::FilteredMembers;
 use super::group::Group;
+use super::log::Outsiders;
 use crate::context::NodeContext;
 use crate::context::group_calls::{Call, Kind};
 use crate::node::Node;
@@ -34,6 +35,8 @@ pub(super) struct Roster {
     node: Arc<NodeContext>,
     /// Whether the next refresh must count, even if the members are the same.
     is_outdated: bool,
+    /// Whether this node counts only for the quorum, whatever its record says.
+    is_withheld: bool,
     members: Members,
     pub(super) size: usize,
     pub(super) has_joined: bool,
@@ -55,6 +58,8 @@ pub(super) struct Tally {
     pub(super) has_started: bool,
     /// Whether the other members can see that this node makes the call.
     pub(super) has_own_call: bool,
+    /// Whether a member with this node's present record would give it work.
+    pub(super) has_own_offer: bool,
 }
 
 impl Roster {
@@ -69,6 +74,7 @@ impl Roster {
             ready: node.outputs.ready.clone(),
             node: Arc::clone(&node.context),
             is_outdated: true,
+            is_withheld: false,
             size: 0,
             has_joined: false,
             tally: Tally::default(),
@@ -93,6 +99,15 @@ impl Roster {
 
     pub(super) fn outdate(&mut self) {
         self.is_outdated = true;
+    }
+
+    /// Sets whether this node gets no work, also in the present snapshot. Returns true if that is new.
+    pub(super) fn set_withheld(&mut self, is_withheld: bool) -> bool {
+        let has_changed = std::mem::replace(&mut self.is_withheld, is_withheld) != is_withheld;
+        if has_changed {
+            self.select();
+        }
+        has_changed
     }
 
     pub(super) fn has_stopped(&self) -> bool {
@@ -132,7 +147,13 @@ impl Roster {
                 // An isolated node may keep the others as suspects for good.
                 tally.add(member, &calls, call, is_local || !all.is_isolated());
             }
-            part
+            if !is_local || part != Part::Work {
+                return part;
+            }
+            let is_in_record =
+                Call::all_of(member).is_none_or(|mut calls| calls.any(|it| it.has_entry_of(call)));
+            tally.has_own_offer = is_in_record && !member.is_standby();
+            if self.is_withheld { Part::Quorum } else { Part::Work }
         });
         for other in own.iter().filter(|it| are_two_sets(**it, call)) {
             tally.votes.remove(&other.count);
@@ -150,6 +171,19 @@ impl Roster {
         let is_silent = |it: &&MemberView| self.members.doubted_for(it) >= Some(SUSPECT_GRACE);
         let silent = self.tally.doubted.iter().filter(is_silent).count();
         self.members.side().live.min(self.members.live_count() - silent)
+    }
+
+    /// Returns the live members of the cluster that are not in the group.
+    pub(super) fn outsiders(&self) -> Outsiders {
+        let (all, kept, group) = (self.source.all(), self.source.kept(), &self.members);
+        let has_local = |it: &Members| it.views().get(&self.node.name).is_some();
+        let others = |it: &Members| it.live_count().saturating_sub(has_local(it).into());
+        Outsiders {
+            is_observer: self.group.is_observer && !has_local(group),
+            is_rejected: !has_local(kept),
+            rejected: others(all).saturating_sub(others(kept)),
+            without_call: others(kept).saturating_sub(others(group)),
+        }
     }
 
     pub(super) fn has_quorum(&self) -> bool {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use swim_core::MemberState;
 use swim_node::{MemberView, Members};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -11,7 +12,8 @@ use tokio::time::Instant;
 use super::announcement::Announcement;
 use super::group::Group;
 use super::guard::CHECK_INTERVAL;
-use super::log::{GroupLog, Lack};
+use super::log::{GroupLog, Lack, Outsiders};
+use super::offer::Offer;
 use super::owner::Lost;
 use super::roster::Roster;
 use crate::context::NodeContext;
@@ -20,6 +22,7 @@ use crate::context::tasks::wait_for_change;
 use crate::diagnostics::groups::CallStatus;
 use crate::error::Stopped;
 use crate::node::Node;
+use crate::util::lock;
 
 /// Time beyond `stable_for` after which no wait for the lead can end any more.
 const SETTLING_TIME: Duration = Duration::from_secs(1);
@@ -32,6 +35,7 @@ pub(super) struct GroupView {
     call: Call,
     /// `None` once the call has ended.
     announcement: Option<Announcement>,
+    offer: Offer,
     pub(super) status: Arc<CallStatus>,
     log: GroupLog,
     /// Whether the shards have started. Before that, the first member would get all of them.
@@ -57,8 +61,12 @@ impl GroupView {
         if local.calls().is_none() && call.name.is_none() {
             log.warn_of_unannounced_calls();
         }
-        let (has_started, unsettled) = (shards.is_none(), Instant::now());
-        Self { roster, call, announcement, status, log, has_started, local, unsettled }
+        // Unnamed calls cannot be told apart, and may be meant for different work.
+        if announced.name.is_some() && lock(&node.context.group_calls).count_equal(announced) > 1 {
+            log.warn_of_equal_call();
+        }
+        let (has_started, unsettled, offer) = (shards.is_none(), Instant::now(), Offer::None);
+        Self { roster, call, announcement, offer, status, log, has_started, local, unsettled }
     }
 
     /// Returns the members of the group at the last check.
@@ -79,13 +87,14 @@ impl GroupView {
     /// Passes the work on. The view goes on to follow the group.
     pub(super) fn end_call(&mut self) {
         self.announcement = None;
+        self.roster.set_withheld(false);
         self.roster.outdate();
     }
 
     /// Reads the latest snapshot. Returns whether it may differ from the last one, or else why this
     /// node must own nothing now. O(1) while nothing changes and most members are alive.
     pub(super) fn check(&mut self) -> Result<bool, Lost> {
-        let has_changed = self.roster.refresh();
+        let has_changed = self.refresh();
         // Read before the cause of a stop, because a stop also ends the validity.
         let is_outdated = self.members().valid_for().is_none();
         if self.roster.has_stopped() {
@@ -114,6 +123,23 @@ impl GroupView {
             return Err(Lost::NoQuorum);
         }
         self.roster.other_count().map_or(Ok(has_changed), |count| Err(Lost::OtherCount(count)))
+    }
+
+    /// Refreshes the roster, in which this node works only once a quorum has received its offer.
+    /// Returns true if the members may have changed.
+    fn refresh(&mut self) -> bool {
+        let has_changed = self.roster.refresh();
+        // An observer follows any other call of this node.
+        let Some(announcement) = self.announcement.as_ref().filter(|_| self.takes_work()) else {
+            return has_changed;
+        };
+        self.offer.update(&self.roster, announcement);
+        self.roster.set_withheld(self.offer != Offer::Received) || has_changed
+    }
+
+    /// Returns true while the offer waits for acks, and its probes are repeated.
+    fn is_probing(&self) -> bool {
+        matches!(self.offer, Offer::Pending { .. }) && self.takes_work() && self.roster.has_quorum()
     }
 
     /// Checks the group, and returns true if this node leads it. In a named group, it then claims
@@ -154,13 +180,21 @@ impl GroupView {
         } else if !has_joined {
             Some(Lack::Join)
         } else if !has_quorum {
-            Some(Lack::Quorum { live: self.roster.answering(), size })
+            // Other members are the likely cause only if no failure explains the lack.
+            let known = self.members().live_count() + self.members().count(MemberState::Dead);
+            let outsiders =
+                if known <= size / 2 { self.roster.outsiders() } else { Outsiders::default() };
+            Some(Lack::Quorum { live: self.roster.answering(), size, outsiders })
         } else if !self.has_started {
             Some(Lack::ServingMajority { serving: tally.serving, size })
         } else if tally.serving == 0 {
             Some(Lack::ServingMember)
         } else if let Some(other) = self.roster.other_count() {
             Some(Lack::EqualCount { own: self.call.count, other })
+        } else if size > 1 && live / 2 > size / 2 && self.takes_work() {
+            // Two quorums fit. A quorum of the larger number would prevent that. But it would also
+            // stop the group for good if its surplus members are killed, which looks the same.
+            Some(Lack::LargerSize { live, size })
         } else {
             let has_none_to_spare = size >= 3 && live - 1 <= size / 2 && self.takes_work();
             has_none_to_spare.then_some(Lack::SpareMember { live, size })
@@ -169,7 +203,7 @@ impl GroupView {
 
     /// Returns the time for which the result of a check holds, unless the members change.
     pub(super) fn time_to_next_check(&self) -> Duration {
-        if self.roster.needs_doubted() {
+        if self.roster.needs_doubted() || self.is_probing() {
             return CHECK_INTERVAL;
         }
         self.members().valid_for().unwrap_or_default().max(CHECK_INTERVAL)
@@ -185,7 +219,7 @@ impl GroupView {
         let is_settled =
             now.duration_since(self.unsettled) > group.stable_for.saturating_add(SETTLING_TIME);
         let may_survive = self.members().is_isolated() && self.roster.has_quorum() && !is_leader;
-        let wait = if !is_settled || needed_doubted || may_survive {
+        let wait = if !is_settled || needed_doubted || may_survive || self.is_probing() {
             CHECK_INTERVAL
         } else if is_leader || group.filter.is_some() || self.log.is_pending() {
             self.time_to_next_check()

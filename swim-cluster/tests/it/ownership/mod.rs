@@ -4,6 +4,7 @@ mod cache;
 mod faults;
 mod groups;
 mod lead;
+mod offers;
 mod pauses;
 mod reports;
 mod rollouts;

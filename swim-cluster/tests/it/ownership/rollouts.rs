@@ -62,3 +62,14 @@ async fn group_scales_down_and_up_without_a_stop() {
     let [lead, shard] = world.take_times();
     assert!(lead.none.is_zero() && lead.several.is_zero() && shard.several.is_zero(), "{lead:?}");
 }
+
+/// The survivors cannot tell this from a partition. So a quorum of all callers would stop them.
+#[tokio::test(start_paused = true)]
+async fn group_outlasts_the_kill_of_surplus_members() {
+    let mut world = World::settled_as(Group::of(3).named("x"), 5, 1).await;
+    for number in 3..=5 {
+        world.remove(number).abort().await;
+    }
+    sleep(20 * SECOND).await;
+    world.assert_settled();
+}

@@ -152,7 +152,18 @@ impl World {
     }
 
     pub(super) async fn start(&mut self, member: u8) {
-        let (node, shards) = self.start_idle(member).await;
+        _ = self.start_idle(member).await;
+        self.run_jobs(member);
+    }
+
+    /// Makes the calls on a node that has joined without them.
+    pub(super) fn call(&mut self, member: u8, node: &Node) {
+        self.members.insert(member, (node.clone(), node.shards(SHARDS, self.group.clone())));
+        self.run_jobs(member);
+    }
+
+    fn run_jobs(&self, member: u8) {
+        let (node, shards) = self.members[&member].clone();
         let (group, record) = (self.group.clone(), Arc::clone(&self.record));
         tokio::spawn(async move { node.lead(group, || work(Arc::clone(&record), LEAD)).await });
         let record = Arc::clone(&self.record);
