@@ -45,7 +45,7 @@ async fn offer(world: &mut World, node: &Node, change: Change) {
     match change {
         Change::Call => world.call(0, node),
         Change::EndOfStandby => node.set_standby(false).await.unwrap(),
-        Change::Role => _ = node.update_metadata("role", "worker").await.unwrap(),
+        Change::Role => node.update_metadata("role", "worker").await.unwrap(),
     }
 }
 
