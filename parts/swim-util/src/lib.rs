@@ -15,4 +15,5 @@ pub mod json;
 pub mod right;
 #[cfg(feature = "shell")]
 pub mod shell;
+mod spelling;
 pub mod text;

@@ -16,23 +16,21 @@ use serde_json::{Map, Value};
 use swim_admin::flags;
 use swim_cli::output::journal::{self, Priority};
 use swim_cli::output::log_line::LogLine;
-use swim_cli::output::printable;
+use swim_cli::output::with_marks;
 use swim_cluster::diagnostics::Shortage;
 use swim_cluster::internal::ShortageLog;
 use swim_config::settings::{LogFormat, LogLevel};
 use swim_handlers::stderr::TARGET as HANDLER_OUTPUT;
-use tracing::field::Field;
 use tracing::{Event, Level, Metadata, Subscriber};
-use tracing_subscriber::field::MakeExt as _;
 use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::fmt::format::{JsonFields, Writer, debug_fn};
+use tracing_subscriber::fmt::format::{JsonFields, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFields, MakeWriter};
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Registry, reload};
 
-/// The field in which an event of the libraries names a setting. The log shows its flag instead.
-const SETTING: &str = "setting";
+use crate::agent::text_fields::{SETTING, TextFields};
+
 /// Bytes of lines that may wait for standard error. Further lines are dropped and counted. The
 /// output of handlers has a second quota of this size, so that it displaces no other line.
 const QUOTA: usize = 2 << 20;
@@ -91,27 +89,12 @@ pub(crate) fn start(level: LogLevel, format: LogFormat) -> io::Result<Log> {
         // The subscriber would write its own errors directly to standard error, which may block.
         .log_internal_errors(false);
     let layer = match format {
-        LogFormat::Text => layer.fmt_fields(debug_fn(write_field).delimited(" ")).boxed(),
+        LogFormat::Text => layer.fmt_fields(TextFields).boxed(),
         LogFormat::Json => layer.event_format(JsonLines).fmt_fields(JsonFields::new()).boxed(),
     };
     // A filter of the layer alone would look up the span each time that a task is polled.
     tracing_subscriber::registry().with(filter).with(layer).init();
     Ok(log)
-}
-
-/// Writes a field of a text log. Any field may contain text of other members, so each is escaped.
-fn write_field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
-    let text = format!("{value:?}");
-    match field.name() {
-        "message" => writer.write_str(&printable(&text)),
-        SETTING => writer.write_str(flags::hint(Some(text.trim_matches('"'))).trim_start()),
-        name => {
-            // A text of one plain word needs no quotes.
-            let word = text.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
-            let word = word.filter(|it| !it.is_empty() && !it.contains([' ', '\\']));
-            write!(writer, "{name}={}", printable(word.unwrap_or(&text)))
-        }
-    }
 }
 
 /// Formats events as JSON. The format of `tracing_subscriber` repeats keys, because a span has a
@@ -152,6 +135,7 @@ fn parse_fields(text: &str) -> Map<String, Value> {
     let mut fields: Map<String, Value> = serde_json::from_str(text).unwrap_or_default();
     let setting = fields.remove(SETTING);
     if let Some(Value::String(message)) = fields.get_mut("message") {
+        *message = with_marks(message).into_owned();
         message.push_str(&flags::hint(setting.as_ref().and_then(Value::as_str)));
     }
     fields

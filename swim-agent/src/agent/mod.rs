@@ -12,6 +12,7 @@ mod running;
 mod shares;
 mod start;
 mod systemd;
+mod text_fields;
 mod token_reader;
 
 use swim_cli::output::failure::{Failure, cannot};

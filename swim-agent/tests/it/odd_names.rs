@@ -105,3 +105,21 @@ fn names_of_settings_in_input_stay_unchanged() {
     assert_fails(&agent.run(&["kv", "get", name, "k"]), 1, name);
     assert_fails(&agent.run(&["keys", "list"]), 1, "no keyring (keyring_file, --keyring-file)");
 }
+
+#[test]
+fn log_and_errors_keep_every_script() {
+    let name = "डिस्क re\u{301}seau 👩\u{200d}💻";
+    let agent = Agent::start(name, &[]);
+    agent.until_log(&format!("name=\"{name}\""));
+    // The message quotes the name with `{:?}`.
+    assert_fails(&agent.run(&["kv", "get", name, "k"]), 1, &format!("\"{name}\" has no key"));
+}
+
+#[cfg(feature = "catalog")]
+#[test]
+fn output_of_a_check_forges_no_field() {
+    let agent = Agent::start("a", &[]);
+    agent.ok(&["service", "add", "web", "--check-ttl", "1h"]);
+    agent.ok(&["service", "fail", "web", "--output", "ดิสก์ client=root"]);
+    agent.until_log(" \"check fails: ดิสก์ client=root\" service=web");
+}

@@ -10,8 +10,8 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::output::journal::Priority;
-use crate::output::printable;
 use crate::output::stderr::print_stderr;
+use crate::output::{printable, with_marks};
 
 /// Whether this process writes its errors as JSON.
 static IS_JSON: OnceLock<bool> = OnceLock::new();
@@ -96,6 +96,7 @@ impl<'a> LogLine<'a> {
 
 /// Returns the line of an error in the format of this process.
 pub fn error_line(text: &str) -> String {
+    let text = &*with_marks(text);
     if !is_json() {
         return format!("error: {}", printable(text));
     }

@@ -17,7 +17,9 @@ use std::io::Write as _;
 
 use anstyle::{AnsiColor, Style};
 use serde::Serialize;
-pub use swim_util::text::{age, age_of_ms, count, is_unprintable, printable, shortened};
+pub use swim_util::text::{
+    age, age_of_ms, count, is_unprintable, printable, shortened, with_marks,
+};
 
 use crate::output::failure::Failure;
 pub(crate) use crate::output::table::{Table, table};
