@@ -49,6 +49,19 @@ fn parse_millis(mut text: &str) -> Option<u64> {
     }
 }
 
+/// Formats whole milliseconds as [`parse`] reads them, as in `1m30s`.
+pub fn format(duration: Duration) -> String {
+    let (mut text, mut rest) = (String::new(), duration.as_millis());
+    for (unit, factor) in UNITS.iter().rev() {
+        let factor = u128::from(*factor);
+        if rest >= factor {
+            text += &format!("{}{unit}", rest / factor);
+            rest %= factor;
+        }
+    }
+    if text.is_empty() { "0s".to_owned() } else { text }
+}
+
 /// Parses the time limit of a query or a handler, 1 ms to 1 h.
 pub fn parse_timeout(text: &str) -> Result<Duration, String> {
     let duration = parse(text)?;
@@ -61,6 +74,13 @@ pub fn parse_timeout(text: &str) -> Result<Duration, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn formatted_time_is_parsed_again() {
+        for text in ["0s", "300ms", "2m", "1m30s", "26h5s1ms"] {
+            assert_eq!(format(parse(text).unwrap()), text);
+        }
+    }
 
     #[test]
     fn numbers_with_units_add_up() {

@@ -194,7 +194,7 @@ pub struct IncomingQuery {
 
 impl IncomingQuery {
     /// Name of the query that nodes ack and programs do not answer. If its payload is
-    /// `swim.version`, a node also answers with its release.
+    /// `swim.version`, a node also answers with its release, and for `swim.timing` with its timing.
     pub const PING: &'static str = "swim.ping";
     /// Name of the query for key management.
     pub const KEYS: &'static str = UserQuery::KEYS;

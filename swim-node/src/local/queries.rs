@@ -9,6 +9,7 @@ use crate::api::error::RespondError;
 use crate::api::event::{Event, IncomingQuery, UserEvent};
 use crate::env::Env;
 use crate::local::metadata::LocalMetadata;
+use crate::local::timing::Timing;
 use crate::outbox::Outbox;
 
 /// The payload of a ping query that members answer with their release.
@@ -70,11 +71,11 @@ pub(crate) fn handle_match(env: &mut Env, incoming: IncomingQuery, is_match: boo
         decline(env, &incoming, Decline::Busy);
     } else {
         // The answer comes first, because the ack ends the wait for this member.
-        if query.name == IncomingQuery::PING && query.payload == VERSION_QUESTION.as_bytes() {
-            let version = env!("CARGO_PKG_VERSION").as_bytes();
-            env.actions.extend(
-                env.protocol.answer_query(incoming.id, query, version).into_iter().flatten(),
-            );
+        if query.name == IncomingQuery::PING
+            && let Some(answer) = answer_to_ping(env, &query.payload)
+        {
+            let actions = env.protocol.answer_query(incoming.id, query, answer.as_bytes());
+            env.actions.extend(actions.into_iter().flatten());
         }
         if query.ack {
             env.actions.extend(env.protocol.ack_query(incoming.id, query));
@@ -83,6 +84,19 @@ pub(crate) fn handle_match(env: &mut Env, incoming: IncomingQuery, is_match: boo
             env.queries.add(&incoming, env.now);
             env.events.push_back(Event::Query(incoming));
         }
+    }
+}
+
+/// Returns the answer if the payload of a ping is a question.
+fn answer_to_ping(env: &Env, payload: &[u8]) -> Option<String> {
+    match str::from_utf8(payload).ok()? {
+        VERSION_QUESTION => Some(env!("CARGO_PKG_VERSION").to_owned()),
+        Timing::QUESTION => {
+            let (probe_interval, probe_timeout) = env.protocol.configured_probe_times();
+            let tolerate_pause = env.protocol.tolerated_pause();
+            Some(Timing { probe_interval, probe_timeout, tolerate_pause }.encode())
+        }
+        _ => None,
     }
 }
 
