@@ -10,6 +10,7 @@ from .markup import paragraph, table
 PLACEHOLDERS = (
     (r"{{ or \$labels.pod \$labels.instance }}", "AGENT"),
     (r"{{ \$labels.job }}{{ with \$labels.namespace }}/{{ . }}{{ end }}", "CLUSTER"),
+    (r"{{ range .*}}including .*{{ end }}", ", including MEMBERS"),
     (r"{{ \$labels.handler }}", "HANDLER"),
     (r"{{ \$labels.reason }}", "REASON"),
     (r"{{ \$labels.service }}", "SERVICE"),

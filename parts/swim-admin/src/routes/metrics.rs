@@ -1,19 +1,24 @@
 //! `GET /metrics`: counters and gauges, in the text format of Prometheus or OpenMetrics.
 //!
-//! The names are a fixed set, and no label has a value that a peer can choose.
+//! The names are a fixed set. Only one label has values that peers choose: a few names of dead
+//! members, for clients that may read the members anyway.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::fmt::Write as _;
 use std::iter;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream;
 use swim_cluster::diagnostics::{Info, Metric, MetricKind};
+use swim_cluster::{MemberState, Members};
+use swim_util::right::{Grant, Right};
+use swim_util::text::printable;
 
 use crate::openapi::Operation;
 use crate::routes::health;
@@ -23,6 +28,8 @@ const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Bytes above which an answer is sent in parts.
 const CHUNK: usize = 64 << 10;
+/// Most dead members that an agent names. The series of a cluster then grow only with its size.
+const NAMED_DEAD: usize = 5;
 
 pub(crate) fn describe() -> Operation {
     Operation::new("health", "getMetrics", "Get the metrics")
@@ -35,6 +42,7 @@ pub(crate) fn describe() -> Operation {
 /// format, which all tools can read.
 pub(crate) async fn metrics(
     State(admin): Shared,
+    Extension(Grant { right, .. }): Extension<Grant>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let info = health::info(&admin).await?;
@@ -47,7 +55,10 @@ pub(crate) async fn metrics(
     #[cfg(feature = "catalog")]
     let metrics = [metrics, admin.catalog.iter().flat_map(|it| it.metrics()).collect()].concat();
     let retries = retries_to_text(&admin.handlers.retries(), is_openmetrics);
-    let parts = [retries, to_text(&metrics, is_openmetrics)].into_iter();
+    let names =
+        if right >= Right::Read { dead_names(&admin.node.members()) } else { BTreeSet::new() };
+    let dead = dead_to_text(&names, is_openmetrics);
+    let parts = [retries, dead, to_text(&metrics, is_openmetrics)].into_iter();
     #[cfg(feature = "catalog")]
     let parts = parts.chain(own_instances_to_text(&admin, is_openmetrics).into_iter().flatten());
     let end = is_openmetrics.then(|| "# EOF\n".to_owned());
@@ -226,10 +237,36 @@ fn retries_to_text(retries: &BTreeMap<String, usize>, is_openmetrics: bool) -> S
         let _ = writeln!(text, "{none}");
     }
     for (handler, count) in retries {
-        let handler = handler.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
+        let handler = label_value(handler);
         let _ = writeln!(text, "{}{{handler=\"{handler}\"}} {count}", none.name);
     }
     text
+}
+
+/// Returns the first dead members by name, escaped for the text of an alert.
+fn dead_names(members: &Members) -> BTreeSet<String> {
+    let all = members.views().iter().chain(members.views().failed());
+    let dead =
+        BTreeSet::from_iter(all.filter(|it| it.state() == MemberState::Dead).map(|it| it.name()));
+    dead.into_iter().take(NAMED_DEAD).map(|name| printable(name).into_owned()).collect()
+}
+
+fn dead_to_text(names: &BTreeSet<String>, is_openmetrics: bool) -> String {
+    let help = "1 for each of the first five dead members, which the label `member` names. It is 0 \
+                for a client that may not read the members.";
+    let (mut text, none) = (String::new(), Metric::size("member_dead", 0, help));
+    write_header(&mut text, &none, is_openmetrics);
+    if names.is_empty() {
+        let _ = writeln!(text, "{none}");
+    }
+    for name in names {
+        let _ = writeln!(text, "{}{{member=\"{}\"}} 1", none.name, label_value(name));
+    }
+    text
+}
+
+fn label_value(text: &str) -> String {
+    text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n")
 }
 
 /// Writes the description and the type of a metric. OpenMetrics names a family without the suffix
