@@ -292,6 +292,26 @@ fn failed_run_says_how_to_resume_and_undo() {
 }
 
 #[test]
+fn bystander_logs_each_run_once() {
+    let site = Site::new("deploy-bystander");
+    let [a, _b] = site.hosts(["a", "b"], AT_ONCE);
+    let bystander = Agent::join("c", &a);
+    until_records(&bystander, &["//none"; 2]);
+    until_records(&a, &["//none"; 2]);
+    succeeded(&swim_deploy(&a, "echo v2", &[]));
+    bystander.until_log("deploy has finished service=web version=\"echo v2\"");
+    assert_fails(&swim_deploy(&a, "false", &[]), 1, "exit status: 1");
+    bystander.until_log("deploy has failed service=web version=false by=ana@a member=a reason=");
+    let log = bystander.process.stderr();
+    assert_eq!(
+        log.matches("has begun service=web version=\"echo v2\" by=ana@a").count(),
+        1,
+        "{log}"
+    );
+    assert!(!log.contains("service is down"), "{log}");
+}
+
+#[test]
 fn signal_spares_a_host_before_its_command() {
     let site = Site::new("deploy-hangup");
     let [a] = site.hosts(["a"], "drain_wait = '10m'");

@@ -3,11 +3,14 @@
 //! Each reader decides this from the published records. So a host that returns gets no client in
 //! between, and nothing is stored. Its instances are *withheld*: clients see them in maintenance.
 
+mod run_log;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swim_kv::internal::Entry;
 
+use self::run_log::RunLog;
 use crate::deploy_record::{DeployRecord, Target};
 use crate::view::listing::{Listing, Listings};
 
@@ -26,6 +29,7 @@ struct Hosts {
     /// The highest target, and a member that has it.
     target: Option<(Arc<str>, Target)>,
     outdated: BTreeSet<Arc<str>>,
+    log: RunLog,
 }
 
 impl Hosts {
@@ -77,6 +81,9 @@ impl MissedDeploys {
         let service = &key[DeployRecord::PREFIX.len()..];
         let hosts = self.services.entry(service.to_owned()).or_default();
         hosts.follow(member, new);
+        if let Some(record) = new {
+            hosts.log.follow(service, member, record, old.is_none());
+        }
         if !hosts.outdated.is_empty() || self.checked.contains_key(service) {
             self.checked.insert(service.to_owned(), None);
         }
