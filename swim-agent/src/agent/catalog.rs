@@ -154,6 +154,7 @@ impl Services {
             Failure::Usage(format!("services: {error}{hint}"))
         })?;
         runtime.spawn(boxed(swim_handlers::services::forward(catalog.clone(), changes)));
+        runtime.spawn(catalog.log_outages());
         let servers = serve(node, &catalog, settings, ports, access, shares).map_err(failed)?;
         Ok(Self { catalog, checks, _servers: servers })
     }

@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::{Value, json};
 
-use crate::common::{Agent, directory, file, run, succeeded, swim, until};
+use crate::common::{Agent, directory, file, quoted, run, succeeded, swim, toml_string, until};
 use crate::json_log::parse;
 
 const SECRET: &str = "s3cr3t";
@@ -227,4 +227,28 @@ fn all_members_log_a_missing_members_removal() {
     line["by"] = "a".into();
     let has_fields = |it: &Value| line.as_object().unwrap().iter().all(|(key, of)| it[key] == *of);
     assert_eq!(parse(&b.process.stderr()).into_iter().filter(has_fields).count(), 1);
+}
+
+#[test]
+fn bystander_logs_an_outage_without_its_output() {
+    let works = directory("outage-log").join("works");
+    fs::write(&works, "").unwrap();
+    let bystander = start("a", &[]);
+    let check = format!("echo {SECRET}; test -e {}", quoted(&works));
+    let checks =
+        format!("[{{ command = {}, interval = '1s', timeout = '1m' }}]", toml_string(check));
+    let config = file("outage.toml", &format!("[[services]]\nname = 'billing'\nchecks = {checks}"));
+    let _owner = Agent::start("b", &["--config", &config, "--join", &bystander.gossip.to_string()]);
+    let line = |message: &str| {
+        bystander.until_log(&format!("\"message\":\"{message}\""));
+        parse(&bystander.process.stderr()).into_iter().find(|it| it["message"] == message).unwrap()
+    };
+    line("service is up");
+    fs::remove_file(&works).unwrap();
+    let down = line("service is down");
+    let fields = ["level", "service", "cause", "member"].map(|name| down[name].as_str().unwrap());
+    assert_eq!(fields, ["WARN", "billing", "failed check", "b"]);
+    fs::write(&works, "").unwrap();
+    assert!(line("service is back")["down_for"].is_string());
+    assert!(!bystander.process.stderr().contains(SECRET));
 }

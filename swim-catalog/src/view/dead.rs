@@ -223,6 +223,14 @@ impl Dead {
         seen.map(|it| Arc::new(it.to_stored())).chain(unlisted)
     }
 
+    pub(crate) fn has_member(&self, name: &str) -> bool {
+        self.hosts.contains_key(name)
+    }
+
+    pub(crate) fn list(&self) -> &SharedList<Listing> {
+        &self.list
+    }
+
     /// Returns the instances of one service by its name in lower case, or of all.
     pub(crate) fn listings(&self, service: Option<&str>) -> Listings {
         service.map_or_else(|| Listings::all(&self.list), |name| Listings::of(&self.list, name))
