@@ -72,7 +72,28 @@ async fn dead_host_is_another_host() {
     nodes[1].abort().await;
     until(|| catalogs[0].dead_listings(Some("web")).next().is_some()).await;
     assert_eq!(refusal(&catalogs[0]).await, Some(DrainRefusal::LastInstance));
-    nodes[0].force_leave("n2", false).await.unwrap();
+    nodes[0].force_leave("n2", true).await.unwrap();
+    sleep(5 * SECOND).await;
+    assert_eq!(refusal(&catalogs[0]).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn host_that_has_left_counts_until_reaped() {
+    let (nodes, catalogs) = cluster(&Network::new(), 2).await;
+    nodes[1].leave().await.unwrap();
+    sleep(60 * SECOND).await;
+    assert_eq!(refusal(&catalogs[0]).await, Some(DrainRefusal::LastInstance));
+    sleep(300 * SECOND).await;
+    assert_eq!(refusal(&catalogs[0]).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn leave_of_another_service_blocks_nothing() {
+    let (nodes, catalogs) = cluster(&Network::new(), 2).await;
+    catalogs[1].deregister("web").await.unwrap();
+    catalogs[1].register(Service::new("db", 1)).await.unwrap();
+    sleep(SECOND).await;
+    nodes[1].leave().await.unwrap();
     sleep(5 * SECOND).await;
     assert_eq!(refusal(&catalogs[0]).await, None);
 }
@@ -98,13 +119,16 @@ async fn wait_ends_when_the_other_host_leaves() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn marked_host_without_instance_counts_until_it_leaves() {
+async fn marked_host_without_instance_counts_until_pruned() {
     let (nodes, catalogs) = cluster(&Network::new(), 2).await;
     Drain::begin(&catalogs[1], plan("web")).await.unwrap().fail(StepFailure::new("why")).await;
     catalogs[1].deregister("web").await.unwrap();
     until(|| catalogs[0].instances("web").len() == 1).await;
     assert_eq!(refusal(&catalogs[0]).await, Some(DrainRefusal::LastInstance));
     nodes[1].leave().await.unwrap();
+    sleep(5 * SECOND).await;
+    assert_eq!(refusal(&catalogs[0]).await, Some(DrainRefusal::LastInstance));
+    nodes[0].force_leave("n2", true).await.unwrap();
     sleep(5 * SECOND).await;
     assert_eq!(refusal(&catalogs[0]).await, None);
 }

@@ -35,7 +35,8 @@ pub enum DrainRefusal {
     /// No other instance is known to be healthy.
     #[error(
         "it has the last healthy instance: repair another one, or accept the outage with `swim \
-         service maintenance ID on` on that host, and `off` after the deploy"
+         service maintenance ID on` on that host, and `off` after the deploy; a host that is dead \
+         or has left counts until it is reaped, or until `swim force-leave --prune NAME`"
     )]
     LastInstance,
     /// All other healthy hosts have announced their steps too.

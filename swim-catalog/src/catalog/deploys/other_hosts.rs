@@ -5,6 +5,7 @@ use swim_cluster::MemberState;
 use crate::catalog::Catalog;
 use crate::deploy_record::{DeployRecord, Outcome, Phase};
 use crate::published_mark::PublishedMark;
+use crate::record;
 use crate::status::Status;
 use crate::view::certainty::{Certainty, Scope, certainty};
 use crate::view::listing::Listing;
@@ -17,17 +18,28 @@ pub(super) enum Announced {
     IsIn,
 }
 
-/// Returns true if no other live or dead member has an instance or a mark, and that is known.
+/// Returns true if no other listed member has an instance or a mark, and that is known.
+///
+/// A member that has left counts too, because a host that reboots leaves. A retired one counts
+/// until it is reaped or pruned.
 pub(super) fn has_no_other_host(catalog: &Catalog, service: &str) -> bool {
-    let (own, key) = (catalog.node().name(), PublishedMark::key(service));
+    let (own, mark_key) = (catalog.node().name(), PublishedMark::key(service));
     let (members, copies) = (catalog.node().members(), catalog.node().kv().all());
-    let has_left =
-        |member| members.views().get(member).is_some_and(|it| it.state() == MemberState::Left);
-    let marked = copies.iter().filter(|(it, keys)| keys.get(&key).is_some() && !has_left(it));
+    // The index has no marks, and no instances of a member that has left.
+    let by_keys = copies.iter().filter(|(name, keys)| {
+        let Some(member) = members.views().get_any(name) else { return false };
+        let is_of_service = |(key, value)| {
+            let instance = record::decode(name, member.address().ip(), key, value);
+            instance.is_some_and(|it| it.service == service)
+        };
+        keys.get(&mark_key).is_some()
+            || member.state() == MemberState::Left
+                && keys.prefix(record::KEY_PREFIX).any(is_of_service)
+    });
     let index = catalog.index();
     let (live, dead) = (index.instances(service), index.dead.listings(Some(service)));
     let hosts = live.iter().chain(dead.iter()).map(Listing::member);
-    hosts.chain(marked.map(|(member, _)| member)).all(|member| member == own)
+    hosts.chain(by_keys.map(|(member, _)| member)).all(|member| member == own)
         && certainty(&index, Scope::Service(service)) == Certainty::Known
 }
 

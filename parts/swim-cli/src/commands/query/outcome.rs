@@ -56,7 +56,8 @@ impl fmt::Display for Why {
             Self::Declined(reason) if reason == "last_instance" => write!(
                 f,
                 "{}: repair another one, or accept the outage with `swim service maintenance ID \
-                 on` on that host, and `off` after the deploy",
+                 on` on that host, and `off` after the deploy; a host that is dead or has left \
+                 counts until it is reaped, or until `swim force-leave --prune NAME`",
                 reason_text(reason)
             ),
             Self::AllAtOnce => f.write_str(
