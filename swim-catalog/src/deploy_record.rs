@@ -21,6 +21,8 @@ pub struct DeployRecord {
     pub added_wait_ms: u64,
     /// The number of the last run of `swim deploy` that has changed this host.
     pub run: u64,
+    /// The value of `run` while the host had the version [`Update::before`].
+    pub run_before: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     /// `None` until the first deploy, and after a start of a release without records.
     pub update: Option<Update>,
@@ -164,10 +166,7 @@ impl DeployRecord {
 
     /// Returns true if the last update has succeeded with this version, and no step runs.
     pub fn has_finished(&self, version: &str) -> bool {
-        let has_worked = |it: &Update| matches!(it.outcome, Outcome::Ok | Outcome::Recorded);
-        self.version() == Some(version)
-            && self.update.as_ref().is_some_and(has_worked)
-            && self.running_step().is_none()
+        self.version() == Some(version) && self.has_worked() && self.running_step().is_none()
     }
 
     /// Returns the last version that has worked here, if it is known.
@@ -190,15 +189,29 @@ impl DeployRecord {
         self.run.max(step).max(self.target.as_ref().map_or(0, |it| it.run))
     }
 
-    /// Returns true if its `member` has missed the run of this target.
+    /// Returns true if its `member` has missed the run of this target. After a failed update, the
+    /// host may run either of two versions, and has missed the run if one of them has.
     pub fn has_missed(&self, member: &str, target: &Target) -> bool {
-        self.run < target.run
-            && self.version().is_some_and(|it| it != target.version)
-            && !target.skipped.contains(member)
+        let is_outdated = |run: u64, version: Option<&str>| {
+            run < target.run && version.is_some_and(|it| it != target.version)
+        };
+        let has_failed = |it: &Update| matches!(it.outcome, Outcome::Failed(_));
+        let may_be_outdated = is_outdated(self.run, self.version())
+            || self.update.as_ref().is_some_and(has_failed)
+                && is_outdated(self.run_before, self.working_version());
+        may_be_outdated && !target.skipped.contains(member)
+    }
+
+    /// Returns true if the last update has succeeded, or was recorded.
+    pub fn has_worked(&self) -> bool {
+        self.update.as_ref().is_some_and(|it| matches!(it.outcome, Outcome::Ok | Outcome::Recorded))
     }
 
     /// Replaces the last update, and fills in the version before the new one.
     pub(crate) fn begin_update(&mut self, mut update: Update, run: Option<u64>) {
+        if self.has_worked() {
+            self.run_before = self.run;
+        }
         update.before = self.working_version().map(str::to_owned);
         (self.update, self.run) = (Some(update), run.unwrap_or(self.run));
     }
@@ -244,6 +257,22 @@ mod tests {
             let mut record = DeployRecord { run: run - 1, ..DeployRecord::default() };
             deploy(&mut record, version, Outcome::Ok);
             assert_eq!(record.has_missed(member, &target), has_missed, "{member} {record:?}");
+        }
+    }
+
+    #[test]
+    fn failed_updates_do_not_change_what_was_missed() {
+        let target = Target { run: 2, version: "v2".to_owned(), skipped: [].into() };
+        // The last is a trial with `--member` after the target.
+        for (run, version, has_missed) in [(1, "v1", true), (2, "v2", false), (3, "v1", false)] {
+            let mut record = DeployRecord { run: run - 1, ..DeployRecord::default() };
+            deploy(&mut record, Some(version), Outcome::Ok);
+            for attempt in ["v2", "v3"] {
+                deploy(&mut record, Some(attempt), Outcome::Failed(StepFailure::new("")));
+                assert_eq!(record.has_missed("a", &target), has_missed, "{record:?}");
+            }
+            deploy(&mut record, Some("v2"), Outcome::Unfinished);
+            assert!(!record.has_missed("a", &target), "it gets clients during its watch");
         }
     }
 
