@@ -177,12 +177,15 @@ impl<'a> Step<'a> {
             cause: format!("see the log of the agent {}", self.surroundings.node.name()),
         })?;
         self.log("waits for the checks");
+        // An agent that stops cannot watch a new version, so that must get no clients.
+        let end = if self.plan.change.is_some() { &self.stopping } else { &self.terminate };
         tokio::select! {
+            biased;
+            () = until_set(end) => return Err(StepFailure::new(STOPPED)),
             confirmed = drain.confirm(deadline) => confirmed.map_err(|obstacle| StepFailure {
                 why: format!("{} after {limit:?}", obstacle.why),
                 ..obstacle
             })?,
-            () = until_set(&self.terminate) => return Err(StepFailure::new(STOPPED)),
         }
         Ok(output)
     }
