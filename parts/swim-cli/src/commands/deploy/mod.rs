@@ -4,6 +4,7 @@
 //! [`progress`], from which [`summary`] says how to go on, however the run ends.
 
 mod orders;
+mod other_runs;
 mod progress;
 mod run;
 mod steps;

@@ -38,6 +38,8 @@ pub(super) struct Host {
     pub(super) former: DeployRecord,
     /// Its state as a member, if it has died or left after its step.
     pub(super) departure: Option<String>,
+    /// The reason of a maintenance of its instances at the last look. It may be empty.
+    pub(super) maintenance: Option<String>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -65,6 +67,28 @@ impl Progress {
             own.is_none_or(|own| own.run < last.run) && !last.skipped.contains(name)
         });
         Some(missed.map_or(version, |last| &last.version))
+    }
+
+    /// Returns true if the host had missed a deploy before this run.
+    pub(super) fn has_missed(&self, name: &str) -> bool {
+        let known = self.hosts.get(name).zip(self.target.as_ref());
+        known.is_some_and(|(host, target)| host.former.has_missed(name, target))
+    }
+
+    /// Returns the hosts that have the version and stay in an operator's maintenance, each with the
+    /// reason. A maintenance hides the results of the checks from other members.
+    pub(super) fn in_maintenance(&self) -> BTreeMap<String, String> {
+        let mut all = BTreeMap::new();
+        for (name, host) in &self.hosts {
+            let has_version = matches!(host.state, State::Done | State::Current);
+            if let Some(reason) = &host.maintenance
+                && has_version
+                && !self.has_missed(name)
+            {
+                all.insert(name.clone(), reason.clone());
+            }
+        }
+        all
     }
 
     pub(super) fn set(&mut self, name: &str, state: State) {

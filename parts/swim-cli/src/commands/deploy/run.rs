@@ -8,6 +8,7 @@ use swim_admin::routes::info::InfoBody;
 use swim_admin::time::millis;
 use swim_catalog::internal::deploy::{DeployAction, DeployRecord, Target, is_deploy_query};
 
+use super::other_runs::{OtherRuns, Verdict};
 use super::progress::State;
 use super::{Args, Run, orders, steps};
 use crate::commands::rollout::hosts::{Host, Hosts};
@@ -18,8 +19,8 @@ use crate::output::failure::{Failure, print_stderr};
 use crate::output::trouble::warn_of_stale;
 use crate::output::{self, printable};
 
-/// Pause between two looks at the steps of another run. That run begins its next step sooner.
-const OTHER_RUN_PAUSE: Duration = Duration::from_secs(1);
+/// Pause between two looks at the steps of another run.
+const OTHER_RUN_PAUSE: Duration = Duration::from_millis(500);
 
 fn failed<T>(why: String) -> Result<T, Failure> {
     Err(Failure::Failed(why))
@@ -29,6 +30,17 @@ fn failed<T>(why: String) -> Result<T, Failure> {
 /// may have removed that.
 fn is_host(host: &Host) -> bool {
     host.has_service() || host.record.as_ref().is_some_and(|it| it.update.is_some())
+}
+
+/// The operator may count on a host that has left, and that the cluster no longer lists.
+fn only_host_warning(hosts: &Hosts) -> Option<String> {
+    let mut all = hosts.all.iter().filter(|(_, host)| is_host(host));
+    let (name, host) = all.next()?;
+    if all.next().is_some() || !host.is_healthy() {
+        return None;
+    }
+    let name = printable(name);
+    Some(format!("warning: {name} is the only known host, so clients get none during its step"))
 }
 
 /// Returns why the host cannot take a step.
@@ -50,7 +62,7 @@ impl Run<'_> {
         client.get("/readyz", &[])?;
         let mut hosts = self.look()?;
         self.check_selection(&hosts)?;
-        hosts = self.await_other_steps(hosts)?;
+        hosts = self.await_other_runs(hosts)?;
         let records = hosts.all.values().filter_map(|it| it.record.as_ref());
         let targets = records.clone().filter_map(|it| it.target.as_ref());
         self.progress().target = targets.max_by_key(|it| it.run).cloned();
@@ -66,13 +78,14 @@ impl Run<'_> {
             let (batch, ranks) = (Vec::from_iter(waiting.iter().cloned()), hosts.ranks());
             let batch =
                 if options.record_only { batch } else { next_batch(&waiting, &ranks, size) };
-            if let Some(warning) =
-                last_passing_warning(&batch, &ranks).filter(|_| !options.record_only)
-            {
+            let warning =
+                last_passing_warning(&batch, &ranks).or_else(|| only_host_warning(&hosts));
+            if let Some(warning) = warning.filter(|_| !options.record_only) {
                 print_stderr(&warning);
             }
             steps::take(self, &batch)?;
-            hosts = self.look()?;
+            // Another run may have begun between two steps of this one.
+            hosts = self.await_other_runs(self.look()?)?;
         }
         // Such a member may be a host that this agent does not know.
         warn_of_stale(&records::stale_members(client)?);
@@ -137,6 +150,7 @@ impl Run<'_> {
         let number = progress.number;
         for (name, own) in &mut progress.hosts {
             let (host, departure) = (hosts.all.get(name), departed.get(name));
+            own.maintenance = host.and_then(|it| it.maintenance.clone());
             if own.state.is_open() {
                 own.state = self.open_state(name, host, departure, number);
                 let record = host.and_then(|it| it.record.as_ref());
@@ -220,30 +234,23 @@ impl Run<'_> {
         failed(format!("{names}: it {first}; repair that, or leave it out with --skip"))
     }
 
-    /// Waits while selected hosts are in a step of another run, such as one that was interrupted.
-    fn await_other_steps(&self, mut hosts: Hosts) -> Result<Hosts, Failure> {
-        let mut awaited = None;
+    /// Waits for other runs on the hosts that have no order yet, also for an interrupted one.
+    fn await_other_runs(&self, mut hosts: Hosts) -> Result<Hosts, Failure> {
+        let mut others = OtherRuns::default();
         loop {
             let waiting = self.waiting();
             let step_of = |name: &String| hosts.all.get(name)?.record.as_ref()?.running_step();
-            let Some(running) =
-                waiting.iter().find_map(|it| Some((it.clone(), step_of(it)?.clone())))
-            else {
-                return Ok(hosts);
-            };
-            let name = printable(&running.0).into_owned();
-            match &awaited {
-                Some((last, deadline)) if *last == running && Instant::now() >= *deadline => {
-                    return failed(format!("{name}: the step of another deploy does not end"));
+            let running = waiting.iter().find_map(|it| Some((it.as_str(), step_of(it)?)));
+            match others.observe(Instant::now(), running) {
+                Verdict::Go => return Ok(hosts),
+                Verdict::Wait => {}
+                Verdict::WaitFor(name) => {
+                    let name = printable(&name);
+                    print_stderr(&format!("waiting for {name}, where another deploy runs"));
                 }
-                Some((last, _)) if *last == running => {}
-                last => {
-                    if last.as_ref().is_none_or(|(last, _): &((String, _), _)| last.0 != running.0)
-                    {
-                        print_stderr(&format!("waiting for {name}, where another deploy runs"));
-                    }
-                    let deadline = steps::deadline(&running.1);
-                    awaited = Some((running, deadline));
+                Verdict::Stuck(name) => {
+                    let name = printable(&name);
+                    return failed(format!("{name}: the step of another deploy does not end"));
                 }
             }
             sleep(OTHER_RUN_PAUSE);
@@ -270,7 +277,9 @@ impl Run<'_> {
                 names => failed(format!("not reached: {names}")),
             };
         }
-        let skipped = BTreeSet::from_iter(progress.names(|state| *state == State::Skipped));
+        let mut skipped = BTreeSet::from_iter(progress.names(|state| *state == State::Skipped));
+        // `--skip` lets a host keep its clients, and gives none to a host that was out.
+        skipped.retain(|name| !progress.has_missed(name));
         let why = if skipped.len() > Target::MAX_SKIPPED {
             format!("it has skipped more than {} hosts", Target::MAX_SKIPPED)
         } else {

@@ -24,8 +24,8 @@ const GRACE: Duration = Duration::from_secs(30);
 const MAX_LIMIT: Duration = Duration::from_secs(25 * 3_600);
 
 /// Returns the time by which a step that is new now must have changed.
-pub(super) fn deadline(step: &Step) -> Instant {
-    Instant::now() + Duration::from_millis(step.limit_ms).min(MAX_LIMIT) + GRACE
+pub(super) fn deadline(now: Instant, step: &Step) -> Instant {
+    now + Duration::from_millis(step.limit_ms).min(MAX_LIMIT) + GRACE
 }
 
 /// A host whose step has not ended.
@@ -91,7 +91,7 @@ pub(super) fn take(run: &Run<'_>, batch: &[String]) -> Result<(), Failure> {
             if let Some(step) =
                 step.filter(|it| it.run == Some(number) && host.step.as_ref() != Some(it))
             {
-                (host.step, host.deadline) = (Some(step.clone()), deadline(step));
+                (host.step, host.deadline) = (Some(step.clone()), deadline(Instant::now(), step));
                 show_phase(run, name, step)?;
             }
             let state = record.and_then(|it| end_in(it, number, &args.version, has_seen_step));
@@ -121,12 +121,21 @@ impl Followed {
     }
 }
 
+/// Returns the last version that has worked, as `swim deploys` has it, and a failed one since.
+fn former_text(record: &DeployRecord) -> String {
+    let working = record.working_version().unwrap_or("unknown");
+    match record.version().filter(|_| !record.has_worked()) {
+        Some(failed) => format!("{working} ({failed} failed)"),
+        None => working.to_owned(),
+    }
+}
+
 /// Returns the start of a host's line, such as `web-1  v41 -> v42`.
 fn title(run: &Run<'_>, name: &str) -> String {
     let progress = run.progress();
     let width = progress.hosts.keys().map(|it| printable(it).chars().count()).max().unwrap_or(0);
-    let former = progress.hosts.get(name).and_then(|it| it.former.version()).unwrap_or("unknown");
-    format!("{:<width$}  {} -> {}", printable(name), printable(former), run.args.version)
+    let former = progress.hosts.get(name).map(|it| former_text(&it.former)).unwrap_or_default();
+    format!("{:<width$}  {} -> {}", printable(name), printable(&former), run.args.version)
 }
 
 fn show_phase(
@@ -167,8 +176,11 @@ fn end(run: &Run<'_>, name: &str, state: State, begun: Instant) -> Result<(), Fa
     if run.args.client.format == Format::Table {
         return output::print(&format!("{}  {text}", title(run, name)));
     }
-    let before =
-        run.progress().hosts.get(name).and_then(|it| it.former.version().map(str::to_owned));
+    let before = run
+        .progress()
+        .hosts
+        .get(name)
+        .and_then(|it| it.former.working_version().map(str::to_owned));
     output::print_json(&json!({
         "type": "result", "member": name, "before": before, "version": run.args.version,
         "result": result, "details": text, "after_ms": millis(time),
@@ -180,6 +192,19 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
+
+    #[test]
+    fn failed_version_is_not_the_former_one() {
+        for (outcome, expected) in
+            [(json!("ok"), "v5"), (json!({"failed": {"why": "x"}}), "v1 (v5 failed)")]
+        {
+            let update =
+                json!({"version": "v5", "before": "v1", "at": 0, "by": "", "outcome": outcome});
+            let record = serde_json::from_value(json!({"update": update})).unwrap();
+            assert_eq!(former_text(&record), expected);
+        }
+        assert_eq!(former_text(&DeployRecord::default()), "unknown");
+    }
 
     #[test]
     fn only_the_own_run_ends_a_step_well() {

@@ -27,7 +27,26 @@ struct Command<'a> {
 #[derive(Debug, PartialEq, Eq)]
 enum NoUndo {
     NothingChanged,
+    /// The former version of a changed host is unknown.
     Unknown,
+    /// The changed hosts need these different versions.
+    Several(Vec<String>),
+    /// The run has installed the version that an undo would restore.
+    SameVersion,
+}
+
+impl NoUndo {
+    fn text(&self) -> String {
+        let why = match self {
+            Self::NothingChanged => return "No host has changed.".to_owned(),
+            Self::Unknown => "a changed host had no known version".to_owned(),
+            Self::Several(versions) => {
+                format!("the changed hosts need different versions: {}", output::names(versions))
+            }
+            Self::SameVersion => "the last good version is the one of this run".to_owned(),
+        };
+        format!("No undo is known, because {why}.")
+    }
 }
 
 fn is_changed(state: &State) -> bool {
@@ -65,10 +84,13 @@ impl<'a> Command<'a> {
         let changed = progress.hosts.iter().filter(|(_, it)| is_changed(&it.state));
         let formers =
             BTreeSet::from_iter(changed.map(|(name, it)| progress.version_to_restore(name, it)));
-        let version = match Vec::from_iter(formers)[..] {
+        let formers: Vec<&str> =
+            formers.into_iter().collect::<Option<_>>().ok_or(NoUndo::Unknown)?;
+        let version = match formers[..] {
             [] => return Err(NoUndo::NothingChanged),
-            [Some(version)] if version != self.version => version,
-            _ => return Err(NoUndo::Unknown),
+            [version] if version == self.version => return Err(NoUndo::SameVersion),
+            [version] => version,
+            _ => return Err(NoUndo::Several(formers.into_iter().map(str::to_owned).collect())),
         };
         // A current host belongs to the deploy that this run resumes, unless that has finished.
         let is_undone = |it: &Host| {
@@ -187,6 +209,7 @@ fn to_json(progress: &Progress, resume: Option<String>, undo: Option<String>) ->
         "running": progress.names(|it| *it == State::Running),
         "not_started": progress.names(|it| matches!(it, State::Waiting | State::Refused(_))),
         "skipped": progress.left_out(),
+        "maintenance": progress.in_maintenance(),
         "details": std::collections::BTreeMap::from_iter(progress.failures()),
         "resume": resume,
         "undo": undo,
@@ -220,15 +243,16 @@ fn to_text(
     if !left_out.is_empty() {
         lines.push(format!("skipped: {}", describe(left_out.iter())));
     }
+    for (name, reason) in progress.in_maintenance() {
+        let reason = if reason.is_empty() { reason } else { format!(" ({reason})") };
+        let line = format!("{name} stays in maintenance{reason}, so its health is not known.");
+        lines.push(printable(&line).into_owned());
+    }
     let purpose = if has_succeeded { "For those hosts later" } else { "To resume" };
     lines.extend(resume.map(|command| format!("{purpose}: {command}")));
     lines.push(match undo {
         Ok(command) => format!("To undo: {command}"),
-        Err(NoUndo::NothingChanged) => "No host has changed.".to_owned(),
-        Err(NoUndo::Unknown) => {
-            "No undo is known, because the changed hosts had no single known other version."
-                .to_owned()
-        }
+        Err(why) => why.text(),
     });
     lines.join("\n")
 }
@@ -256,7 +280,7 @@ mod tests {
             let target = (parts[0] == "finished").then(|| json!({"run": 0, "version": version}));
             let record = json!({"update": update, "target": target}).to_string();
             let former = DeployRecord::decode(record.as_bytes());
-            Host { state, former: former.unwrap(), departure: None }
+            Host { state, former: former.unwrap(), ..Host::default() }
         };
         let hosts = ('a'..).map(String::from).zip(hosts.split(' ').map(host)).collect();
         Progress { hosts, ..Progress::default() }
@@ -290,9 +314,9 @@ mod tests {
             ("done:v1 finished:v2:v1", Ok(named)),
             ("done:v1 waiting:v0", Ok(named)),
             ("done:v1 waiting", Ok(named)),
-            ("done:v1 failed:v0", Err(NoUndo::Unknown)),
+            ("done:v1 failed:v0", Err(NoUndo::Several(vec!["v0".to_owned(), "v1".to_owned()]))),
             ("done:v1 done", Err(NoUndo::Unknown)),
-            ("done:v2", Err(NoUndo::Unknown)),
+            ("done:v2", Err(NoUndo::SameVersion)),
             ("waiting:v1", Err(NoUndo::NothingChanged)),
         ] {
             let text = command("v2").undo(&progress(hosts)).map(|it| it.text(&[]));

@@ -21,6 +21,8 @@ pub(crate) struct Host {
     rank: Rank,
     /// Why it is critical, or which deploy has failed there. It is escaped.
     pub(crate) failure: Option<String>,
+    /// The reason of an instance in maintenance, unless a step runs. It may be empty.
+    pub(crate) maintenance: Option<String>,
     pub(crate) record: Option<DeployRecord>,
 }
 
@@ -28,6 +30,10 @@ impl Host {
     /// Returns false if it has only a handler, which all hosts of a fleet may have.
     pub(crate) fn has_service(&self) -> bool {
         self.has_instance || self.has_mark
+    }
+
+    pub(crate) fn is_healthy(&self) -> bool {
+        self.rank.health >= Health::Warning
     }
 
     pub(crate) fn has_failed_deploy(&self) -> bool {
@@ -51,6 +57,13 @@ impl Host {
         if instance.status == Status::Critical {
             let reason = instance.reason.as_deref().unwrap_or("a check fails");
             self.failure = Some(format!("critical: {}", printable(reason)));
+        }
+        if instance.status == Status::Maintenance {
+            let reason = instance.reason.clone().unwrap_or_default();
+            // The instances may be listed with the mark of a step that has just ended.
+            if MarkState::from(reason.clone()) != MarkState::Running {
+                self.maintenance = Some(reason);
+            }
         }
     }
 }

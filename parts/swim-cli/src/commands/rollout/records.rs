@@ -1,6 +1,7 @@
 //! Reads the marks and the records of deploys. They come from the keys, which an agent of the last
 //! release has too.
 
+use swim_admin::routes::deploys::{DeployBody, DeploysBody};
 use swim_admin::routes::kv::EntriesBody;
 use swim_catalog::internal::deploy::{DeployRecord, PublishedMark};
 
@@ -77,4 +78,15 @@ pub(crate) fn warn_of_marks(client: &Client, member: &str) {
     // The client may lack the right to read keys.
     let marks = marks(client, Scope { service: None, member: Some(member) }).unwrap_or_default();
     marks.iter().for_each(|mark| print_stderr(&mark.text()));
+    let body = client.get("/v1/deploys", &[]).and_then(|it| it.parse::<DeploysBody>());
+    let deploys = body.map(|it| it.deploys).unwrap_or_default();
+    for DeployBody { service, missed, .. } in deploys.iter().filter(|it| it.member == member) {
+        if let Some(version) = missed {
+            print_stderr(&printable(&format!(
+                "{service} has missed the deploy of {version}, and stays out while clients can do \
+                 without it: deploy to this host, or accept its version with `swim deploy \
+                 {service} VERSION --record-only --member {member}`"
+            )));
+        }
+    }
 }
