@@ -6,8 +6,9 @@ use swim_catalog::internal::deploy::Step;
 
 use super::steps;
 
-/// A run publishes nothing between two steps. It counts as ended after this time without one.
-const QUIET_TIME: Duration = Duration::from_secs(5);
+/// A run publishes nothing between two steps, which takes over 5 s on an overloaded machine. It
+/// counts as ended after this time without a step.
+const QUIET_TIME: Duration = Duration::from_secs(15);
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
@@ -73,8 +74,8 @@ mod tests {
             (12, Some("b"), Verdict::WaitFor("b".to_owned())),
             (51, Some("b"), Verdict::Wait),
             (52, Some("b"), Verdict::Stuck("b".to_owned())),
-            (56, None, Verdict::Wait),
-            (57, None, Verdict::Go),
+            (66, None, Verdict::Wait),
+            (67, None, Verdict::Go),
         ] {
             let now = start + Duration::from_secs(second);
             assert_eq!(runs.observe(now, host.map(|it| (it, &step))), expected, "{second}");
