@@ -43,7 +43,7 @@ fn only_a_good_version_ends_a_missed_deploy() {
     a.ok(&["deploy", "web", "echo v2", "--record-only", "--member=a"]);
     until_states(&a, &without_c);
 
-    assert_fails(&swim_deploy(&a, "false", &["--member=c"]), 1, "exit status: 1");
+    assert_fails(&swim_deploy(&a, "false", &["--member=c", "--format=json"]), 1, "exit status: 1");
     until("it names the remedy", || {
         let output = c.run(&["service", "maintenance", "web", "off"]);
         stderr(&output).contains("swim deploy web VERSION --record-only --member c")

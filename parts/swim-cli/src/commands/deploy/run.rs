@@ -33,8 +33,8 @@ fn is_host(host: &Host) -> bool {
 }
 
 /// The operator may count on a host that has left, and that the cluster no longer lists.
-fn only_host_warning(hosts: &Hosts) -> Option<String> {
-    let mut all = hosts.all.iter().filter(|(_, host)| is_host(host));
+fn only_host_warning(hosts: &Hosts, departed: &States) -> Option<String> {
+    let mut all = hosts.all.iter().filter(|(name, it)| is_host(it) || departed.contains_key(*name));
     let (name, host) = all.next()?;
     if all.next().is_some() || !host.is_healthy() {
         return None;
@@ -78,8 +78,8 @@ impl Run<'_> {
             let (batch, ranks) = (Vec::from_iter(waiting.iter().cloned()), hosts.ranks());
             let batch =
                 if options.record_only { batch } else { next_batch(&waiting, &ranks, size) };
-            let warning =
-                last_passing_warning(&batch, &ranks).or_else(|| only_host_warning(&hosts));
+            let only_host = only_host_warning(&hosts, &members::departed(client)?);
+            let warning = last_passing_warning(&batch, &ranks).or(only_host);
             if let Some(warning) = warning.filter(|_| !options.record_only) {
                 print_stderr(&warning);
             }
