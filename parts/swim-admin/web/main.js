@@ -177,13 +177,15 @@ async function loadMembers(isAfterGap) {
 }
 
 async function loadEvents() {
-  const { events: latest, id } = await getEvents(lastEventId, MAX_STORED);
+  const { events: latest, id, complete } = await getEvents(lastEventId, MAX_STORED);
   // The first half of an ID identifies the agent's run.
   const run = (text) => text.slice(0, text.indexOf('-'));
   const hasRestarted = lastEventId !== null && run(lastEventId) !== run(id);
   if (hasRestarted) store.markAllChanged();
   // The first response has past events, which a screen reader should not announce.
   events.add(hasRestarted ? [{ type: 'restart' }, ...latest] : latest, lastEventId !== null);
+  if (complete !== null) events.showCompleteness(complete);
+  if (lastEventId !== null && complete?.gaps.some(({ cause }) => cause === 'dropped')) reloadSubject({ type: 'missed' });
   byId('announce').setAttribute('aria-busy', 'false');
   latest.forEach(reloadSubject);
   lastEventId = id;

@@ -1,6 +1,8 @@
 //! Tests of rolling deploys: handlers with `drain`, `swim deploy` and `swim query --service`.
 #![cfg(unix)]
 
+mod hosts_that_are_out;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Output;
