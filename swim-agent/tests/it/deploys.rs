@@ -302,7 +302,7 @@ fn bystander_logs_each_run_once() {
     until_records(&a, &["//none"; 2]);
     succeeded(&swim_deploy(&a, "echo v2", &[]));
     bystander.until_log("deploy has finished service=web version=\"echo v2\"");
-    assert_fails(&swim_deploy(&a, "false", &[]), 1, "exit status: 1");
+    assert_fails(&swim_deploy(&a, "false", &["--format=json"]), 1, "exit status: 1");
     bystander.until_log("deploy has failed service=web version=false by=ana@a member=a reason=");
     let log = bystander.process.stderr();
     assert_eq!(

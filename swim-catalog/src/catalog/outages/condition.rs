@@ -13,7 +13,7 @@ use crate::view::selection::Selection;
 pub(super) enum State {
     /// A healthy instance on a live member.
     Up,
-    /// Only instances on dead members, which an isolated member keeps.
+    /// Only instances on other hosts, which an isolated member keeps.
     Unreachable,
     /// Nothing, because no instance is healthy.
     Down,
@@ -30,6 +30,8 @@ pub(super) enum Cause {
     Maintenance,
     HostMaintenance,
     Dead,
+    /// This member receives nothing, and so may never learn of a death.
+    Isolated,
     Left,
     Removed,
 }
@@ -109,11 +111,16 @@ impl Condition {
         // The later steps of the choice leave no client without an instance.
         let candidates = index.candidates(service);
         let healthy = || candidates.iter().filter(|it| Selection::HEALTHY.selects(it));
-        if healthy().any(|it| !index.dead.has_member(it.member())) {
+        let is_reachable = |it: &Listing| {
+            let is_own = it.member() == index.members.local().name;
+            is_own || !index.is_isolated && !index.dead.has_member(it.member())
+        };
+        if healthy().any(is_reachable) {
             return Self { state: State::Up, fault: None, doubt };
         }
         if let Some(kept) = healthy().next() {
-            let fault = Some(Fault::new(Cause::Dead, kept));
+            let is_dead = index.dead.has_member(kept.member());
+            let fault = Some(Fault::new(if is_dead { Cause::Dead } else { Cause::Isolated }, kept));
             return Self { state: State::Unreachable, fault, doubt };
         }
 

@@ -42,7 +42,7 @@ pub(super) struct Outage {
     pub(super) lasted_by_system: Option<Duration>,
     /// False if this member has never seen the service up.
     pub(super) has_known_start: bool,
-    /// Whether clients have got instances on dead members all the time.
+    /// Whether clients have got unreachable instances all the time.
     pub(super) was_only_unreachable: bool,
     /// Whether an earlier line has reported it.
     pub(super) is_reported: bool,

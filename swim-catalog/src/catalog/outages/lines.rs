@@ -43,6 +43,7 @@ fn cause_text(cause: Cause) -> &'static str {
         Cause::Maintenance => "maintenance",
         Cause::HostMaintenance => "maintenance of its host",
         Cause::Dead => MEMBER_IS_DEAD,
+        Cause::Isolated => "this agent is isolated",
         Cause::Left => "its member has left, or was removed",
         Cause::Removed => "its instance was removed",
     }
@@ -70,9 +71,10 @@ impl Report {
             (State::Up, Some(it)) if !it.has_known_start => ("service is up", false),
             (State::Up, _) => ("service is back", false),
             (State::Gone, _) => ("service is gone", cause != Some(Cause::Removed)),
-            (State::Unreachable, _) => {
-                ("service may be down: clients get only instances on dead members", true)
-            }
+            (State::Unreachable, _) => (
+                "service may be down: clients get only instances that this agent cannot reach",
+                true,
+            ),
             (State::Down, Some(it)) if !it.has_known_start => {
                 ("service is down, and this agent has never seen it up", false)
             }

@@ -40,6 +40,7 @@ struct OutageLog {
     lists: [SharedList<Listing>; 2],
     /// The member's doubt at that time, and whether the keys of some members were stale.
     doubt: (Option<DoubtCause>, bool),
+    was_isolated: bool,
     /// The services whose dead member has returned without them, each with the end of that wait.
     awaited: BTreeMap<Arc<str>, Instant>,
 }
@@ -106,6 +107,11 @@ impl OutageLog {
         for (service, changed) in changed_services(&old, &new) {
             let is_new = old.iter().all(|list| Listings::of(list, service).iter().next().is_none());
             self.follow_service(index, service, Some(changed), is_new, now);
+        }
+        if std::mem::replace(&mut self.was_isolated, index.is_isolated) != index.is_isolated {
+            for (service, listings) in index.all().by_service() {
+                self.follow_service(index, &service, listings.iter().next(), false, now);
+            }
         }
         let doubt = (index.cause(), !index.stale_members.is_empty());
         let has_new_doubt = std::mem::replace(&mut self.doubt, doubt) != doubt;

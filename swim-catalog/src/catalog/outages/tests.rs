@@ -119,7 +119,7 @@ async fn only_the_last_instance_begins_an_outage() {
     members[1].start_maintenance("web", "upgrade").await.unwrap();
     assert_eq!(lines.after(5).await, [""; 0]);
     fail(&members[2], "web");
-    let why = "cause: failed check; member: n3; reason: disk full";
+    let why = "cause: failed check; member: n3; reason: ttl: disk full";
     assert_eq!(lines.after(120).await, [format!("WARN service is down; service: web; {why}")]);
     pass(&members[2], "web");
     let back = lines.after(5).await;
