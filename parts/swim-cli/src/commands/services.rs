@@ -31,7 +31,7 @@ pub struct Args {
 pub(crate) struct Selection {
     /// Only the instances of this service.
     name: Option<String>,
-    /// Only instances whose checks pass, and of those only the best priority.
+    /// Only instances that pass or warn, and of those only the best priority.
     #[arg(long)]
     healthy: bool,
     /// Only instances with this tag; may be given several times.
