@@ -26,6 +26,23 @@ fn last_host_stays_while_the_other_reboots() {
 }
 
 #[test]
+fn restarted_last_host_stays_beside_a_leaver() {
+    let site = Site::new("deploy-two-reboots");
+    let [mut a, mut b] = site.hosts(["a", "b"], AT_ONCE);
+    let bystander = Agent::join("c", &a);
+    until_records(&bystander, &["//none"; 2]);
+    stop(&mut b);
+    until_states(&bystander, &["passing"]);
+    stop(&mut a);
+    until_states(&bystander, &[]);
+    let _a = site.start("a", &[]);
+    until_states(&bystander, &["passing"]);
+    until_records(&bystander, &["//none"; 2]);
+    assert_fails(&swim_deploy(&bystander, "echo v2", &[]), 1, "last healthy instance");
+    assert_eq!(site.log(), "");
+}
+
+#[test]
 fn only_a_good_version_ends_a_missed_deploy() {
     let site = Site::new("deploy-missed");
     let [a, _b, mut c] = site.hosts(["a", "b", "c"], AT_ONCE);

@@ -6,7 +6,9 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use swim_admin::routes::info::InfoBody;
 use swim_admin::time::millis;
-use swim_catalog::internal::deploy::{DeployAction, DeployRecord, Target, is_deploy_query};
+use swim_catalog::internal::deploy::{
+    DeployAction, DeployRecord, DrainRefusal, Target, is_deploy_query,
+};
 
 use super::other_runs::{OtherRuns, Verdict};
 use super::progress::State;
@@ -32,15 +34,34 @@ fn is_host(host: &Host) -> bool {
     host.has_service() || host.record.as_ref().is_some_and(|it| it.update.is_some())
 }
 
-/// The operator may count on a host that has left, and that the cluster no longer lists.
-fn only_host_warning(hosts: &Hosts, departed: &States) -> Option<String> {
-    let mut all = hosts.all.iter().filter(|(name, it)| is_host(it) || departed.contains_key(*name));
-    let (name, host) = all.next()?;
-    if all.next().is_some() || !host.is_healthy() {
-        return None;
+/// Looks for a batch that takes out the last healthy host. Returns a warning if the service has no
+/// other host, because the operator may count on one that the cluster no longer lists.
+///
+/// # Errors
+/// Another host is dead or has left. The host of the batch would not refuse by itself if its agent
+/// has restarted since.
+fn check_last_host(
+    hosts: &Hosts,
+    departed: &States,
+    batch: &[String],
+) -> Result<Option<String>, Failure> {
+    let mut healthy = hosts.all.iter().filter(|(_, it)| it.is_healthy()).map(|(name, _)| name);
+    let (Some(last), None) = (healthy.next(), healthy.next()) else { return Ok(None) };
+    if !batch.contains(last) {
+        return Ok(None);
     }
-    let name = printable(name);
-    Some(format!("warning: {name} is the only known host, so clients get none during its step"))
+    // The instances of a member that has left are not known.
+    let has_left = |name: &String| departed.get(name).is_some_and(|state| state == "left");
+    let others =
+        hosts.all.iter().filter(|(name, it)| *name != last && (is_host(it) || has_left(name)));
+    let others = Vec::from_iter(others.map(|(name, _)| name));
+    let last = printable(last);
+    if others.iter().any(|name| departed.contains_key(*name)) {
+        return failed(format!("{last}: {}", DrainRefusal::LastInstance));
+    }
+    let warning =
+        format!("warning: {last} is the only known host, so clients get none during its step");
+    Ok(others.is_empty().then_some(warning))
 }
 
 /// Returns why the host cannot take a step.
@@ -78,10 +99,11 @@ impl Run<'_> {
             let (batch, ranks) = (Vec::from_iter(waiting.iter().cloned()), hosts.ranks());
             let batch =
                 if options.record_only { batch } else { next_batch(&waiting, &ranks, size) };
-            let only_host = only_host_warning(&hosts, &members::departed(client)?);
-            let warning = last_passing_warning(&batch, &ranks).or(only_host);
-            if let Some(warning) = warning.filter(|_| !options.record_only) {
-                print_stderr(&warning);
+            if !options.record_only {
+                let only_host = check_last_host(&hosts, &members::departed(client)?, &batch)?;
+                if let Some(warning) = last_passing_warning(&batch, &ranks).or(only_host) {
+                    print_stderr(&warning);
+                }
             }
             steps::take(self, &batch)?;
             // Another run may have begun between two steps of this one.
