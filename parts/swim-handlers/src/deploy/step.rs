@@ -178,7 +178,9 @@ impl<'a> Step<'a> {
         })?;
         self.log("waits for the checks");
         // An agent that stops cannot watch a new version, so that must get no clients.
-        let end = if self.plan.change.is_some() { &self.stopping } else { &self.terminate };
+        // `swim query` promises no watch.
+        let is_run = self.plan.change.as_ref().is_some_and(|it| it.run.is_some());
+        let end = if is_run { &self.stopping } else { &self.terminate };
         tokio::select! {
             biased;
             () = until_set(end) => return Err(StepFailure::new(STOPPED)),

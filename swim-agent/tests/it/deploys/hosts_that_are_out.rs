@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 
-use super::{AT_ONCE, Site, swim_deploy, touch, until_records, until_states};
+use super::{AT_ONCE, Site, start_slow_deploy, swim_deploy, touch, until_records, until_states};
 use crate::common::{Agent, Process, assert_fails, shell_until, stderr, succeeded, until};
 
 fn stop(agent: &mut Agent) {
@@ -85,6 +85,19 @@ fn stop_during_the_command_keeps_it_out() {
     touch(&site.path("go"));
     a.process.wait();
     until_states(&site.start("a", &[]), &["deploy failed: the agent has stopped"]);
+}
+
+#[test]
+fn stop_lets_the_step_of_a_query_end() {
+    let site = Site::new("deploy-query-stop");
+    let [mut a] = site.hosts(["a"], AT_ONCE);
+    let _run = start_slow_deploy(&a);
+    until("the command runs", || site.log() == "a");
+    a.process.signal(Signal::TERM);
+    a.until_log("the stop waits");
+    touch(&site.path("go"));
+    a.process.wait();
+    until_states(&site.start("a", &[]), &["passing"]);
 }
 
 #[test]
