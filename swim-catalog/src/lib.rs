@@ -95,5 +95,6 @@ pub mod internal {
         };
         pub use crate::local::sources::Draining;
         pub use crate::published_mark::{MarkState, PublishedMark};
+        pub use crate::view::listing::MISSED_DEPLOY;
     }
 }

@@ -83,7 +83,6 @@ impl Progress {
             let has_version = matches!(host.state, State::Done | State::Current);
             if let Some(reason) = &host.maintenance
                 && has_version
-                && !self.has_missed(name)
             {
                 all.insert(name.clone(), reason.clone());
             }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use swim_admin::routes::services::ServicesBody;
-use swim_catalog::internal::deploy::{DeployRecord, MarkState};
+use swim_catalog::internal::deploy::{DeployRecord, MISSED_DEPLOY, MarkState};
 use swim_catalog::{InstanceInfo, Status};
 
 use super::order::{Health, Rank, Ranks};
@@ -61,7 +61,7 @@ impl Host {
         if instance.status == Status::Maintenance {
             let reason = instance.reason.clone().unwrap_or_default();
             // The instances may be listed with the mark of a step that has just ended.
-            if MarkState::from(reason.clone()) != MarkState::Running {
+            if reason != MISSED_DEPLOY && MarkState::from(reason.clone()) != MarkState::Running {
                 self.maintenance = Some(reason);
             }
         }
