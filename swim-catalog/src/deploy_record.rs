@@ -82,6 +82,9 @@ pub struct Step {
     pub phase: Phase,
     /// The longest time until the next phase. A duration needs no common clock.
     pub limit_ms: u64,
+    /// Whether its run has stopped, so that no step follows on another host.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_last: bool,
 }
 
 /// The phases of a step, in their order.

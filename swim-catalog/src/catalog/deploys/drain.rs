@@ -344,7 +344,9 @@ impl Drain {
     }
 
     fn step(&self, phase: Phase, limit: Duration) -> Option<Step> {
-        Some(Step { run: self.run(), phase, limit_ms: millis(limit) })
+        let (run, sources) = (self.run(), &self.catalog.0.sources);
+        let is_last = run.is_some_and(|run| sources.is_cancelled(&self.plan.service, run));
+        Some(Step { run, phase, limit_ms: millis(limit), is_last })
     }
 
     fn running_mark(&self, process: Option<(u32, u64)>) -> Option<Mark> {

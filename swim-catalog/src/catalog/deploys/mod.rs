@@ -106,18 +106,21 @@ impl Catalog {
         let registry = &self.0.sources.registry;
         self.0.sources.cancel_run(service, run);
         let failure = match registry.critical_check(service) {
-            Some(it) => StepFailure { why: "critical after its step".to_owned(), ..it },
-            None if registry.has_instance(service) => return Ok(()),
-            None => StepFailure::new("its instance has gone after its step"),
+            Some(it) => Some(StepFailure { why: "critical after its step".to_owned(), ..it }),
+            None if registry.has_instance(service) => None,
+            None => Some(StepFailure::new("its instance has gone after its step")),
         };
         self.own_record(service)?;
-        let fail = move |record: &mut DeployRecord| {
+        let stop = move |record: &mut DeployRecord| {
+            if let Some(step) = record.step.as_mut().filter(|it| it.run == Some(run)) {
+                step.is_last = true;
+            }
             let update = record.update.as_mut().filter(|it| it.outcome == Outcome::Ok);
-            if let Some(update) = update.filter(|_| record.run == run) {
+            if let (Some(update), Some(failure)) = (update.filter(|_| record.run == run), failure) {
                 update.outcome = Outcome::Failed(failure);
             }
         };
-        self.change_record(service, fail).await
+        self.change_record(service, stop).await
     }
 
     fn own_record(&self, service: &str) -> Result<DeployRecord, String> {

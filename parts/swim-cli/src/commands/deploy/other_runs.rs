@@ -36,7 +36,7 @@ impl OtherRuns {
     /// Takes the first host that is in a step now.
     pub(super) fn observe(&mut self, now: Instant, running: Option<(&str, &Step)>) -> Verdict {
         let Some((host, step)) = running else {
-            let may_go_on = |it: &Awaited| now < it.last_seen + QUIET_TIME;
+            let may_go_on = |it: &Awaited| !it.step.is_last && now < it.last_seen + QUIET_TIME;
             let is_between_steps = self.awaited.as_ref().is_some_and(may_go_on);
             return if is_between_steps { Verdict::Wait } else { Verdict::Go };
         };
@@ -65,7 +65,7 @@ mod tests {
     #[test]
     fn wait_outlasts_the_pause_between_steps() {
         let (mut runs, start) = (OtherRuns::default(), Instant::now());
-        let step = Step { run: Some(1), phase: Phase::Draining, limit_ms: 10_000 };
+        let step = Step { run: Some(1), phase: Phase::Draining, limit_ms: 10_000, is_last: false };
         for (second, host, expected) in [
             (0, None, Verdict::Go),
             (1, Some("a"), Verdict::WaitFor("a".to_owned())),
@@ -80,5 +80,13 @@ mod tests {
             let now = start + Duration::from_secs(second);
             assert_eq!(runs.observe(now, host.map(|it| (it, &step))), expected, "{second}");
         }
+    }
+
+    #[test]
+    fn stopped_run_delays_no_undo() {
+        let (mut runs, now) = (OtherRuns::default(), Instant::now());
+        let step = Step { run: Some(1), phase: Phase::Watching, limit_ms: 10_000, is_last: true };
+        assert_eq!(runs.observe(now, Some(("a", &step))), Verdict::WaitFor("a".to_owned()));
+        assert_eq!(runs.observe(now, None), Verdict::Go);
     }
 }
