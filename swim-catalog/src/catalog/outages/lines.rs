@@ -65,11 +65,12 @@ impl Report {
         let cause = self.fault().map(|it| it.cause);
         let (message, is_warning) = match (self.condition.state, &self.outage) {
             (_, None) => ("service is up", false),
+            // A short outage may get only this line, which must then be a warning.
             (State::Up, Some(it)) if it.was_only_unreachable => {
-                ("service is reachable again", false)
+                ("service is reachable again", !it.is_reported)
             }
             (State::Up, Some(it)) if !it.has_known_start => ("service is up", false),
-            (State::Up, _) => ("service is back", false),
+            (State::Up, Some(it)) => ("service is back", !it.is_reported),
             (State::Gone, _) => ("service is gone", cause != Some(Cause::Removed)),
             (State::Unreachable, _) => (
                 "service may be down: clients get only instances that this agent cannot reach",

@@ -190,6 +190,19 @@ async fn flapping_is_summarized_without_losing_outages() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn outage_without_a_first_line_still_warns() {
+    let (_network, members, lines) = cluster().await;
+    for seconds in [3, 3, 3, 20] {
+        fail(&members[1], "web");
+        sleep(Duration::from_secs(seconds)).await;
+        pass(&members[1], "web");
+        sleep(Duration::from_secs(3)).await;
+    }
+    let lines = lines.after(120).await;
+    assert!(lines.last().unwrap().starts_with("WARN service is back"), "{lines:#?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn partition_names_each_service_in_few_lines() {
     let (network, members, lines) = cluster().await;
     let names = Vec::from_iter((0..300).map(|number| format!("service-{number}")));

@@ -13,6 +13,8 @@ pub(super) struct RunLog {
     begun: u64,
     failed: u64,
     finished: u64,
+    /// Such a run installs nothing, and needs no line for its end.
+    recorded: u64,
 }
 
 /// Returns true if this run has no such line yet, and notes that it gets one.
@@ -37,6 +39,9 @@ impl RunLog {
             let by = update.by.as_str();
             if advance(&mut self.begun, run) && !is_first {
                 let is_recorded = update.outcome == Outcome::Recorded;
+                if is_recorded {
+                    self.recorded = run;
+                }
                 let verb = if is_recorded { "records a version" } else { "has begun" };
                 tracing::info!(target: TARGET, service, version, by, member, "deploy {verb}");
             }
@@ -51,6 +56,7 @@ impl RunLog {
         if let Some(target) = target
             && advance(&mut self.finished, target.run)
             && !is_first
+            && self.recorded != target.run
         {
             tracing::info!(target: TARGET, service, version = target.version, "deploy has finished");
         }
