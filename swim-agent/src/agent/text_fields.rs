@@ -41,12 +41,18 @@ impl Visit for Parts {
 fn part(name: &str, value: &str) -> String {
     match name {
         // A message may quote a name, or the output of a check.
-        "message" if value.contains('=') => quoted(value),
+        "message" if value.split_whitespace().any(looks_like_field) => quoted(value),
         "message" => printable(value).into_owned(),
         SETTING => flags::hint(Some(value)).trim_start().to_owned(),
         _ if is_plain_word(value) => format!("{name}={value}"),
         _ => format!("{name}={}", quoted(value)),
     }
+}
+
+/// Fields have names in lower case, unlike `"CN=a"` or a URL.
+fn looks_like_field(word: &str) -> bool {
+    let is_no_part_of_name = |it: char| it.is_ascii_uppercase() || matches!(it, '/' | '-');
+    word.split_once('=').is_some_and(|(name, _)| !name.contains(is_no_part_of_name))
 }
 
 fn is_plain_word(text: &str) -> bool {
@@ -76,6 +82,7 @@ mod tests {
             ("reason", r#"a\" by=b"#, r#"reason="a\\\" by=b""#),
             ("reason", "a\n\u{202e}", r#"reason="a\n\u{202e}""#),
             ("message", "check fails: \"a\"\n", r#"check fails: "a"\n"#),
+            ("message", r#""CN=a" of http://a/?b=c"#, r#""CN=a" of http://a/?b=c"#),
             ("message", "check fails: a\" by=b", r#""check fails: a\" by=b""#),
         ] {
             assert_eq!(part(name, value), expected);
