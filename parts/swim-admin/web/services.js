@@ -173,14 +173,16 @@ function servingFirst(instances) {
 }
 
 /** Returns the words by which the filter finds the status of an instance. */
-function statusWords(instance, { trouble, deployWords }) {
+function statusWords(instance, { trouble, deployWords, showsRoles }) {
   const { status, stale, failed_deploy: hasFailedDeploy } = instance;
-  const words = [status, ...roleOf(instance).toLowerCase().split(/,? /), trouble, ...deployWords];
+  // A hidden role would make `client` find every service.
+  const role = showsRoles ? roleOf(instance).toLowerCase().split(/,? /) : [];
+  const words = [status, ...role, trouble, ...deployWords];
   words.push(...(isHealthy(instance) ? ['healthy', 'up'] : ['unhealthy']));
   if (status === 'critical' || hasFailedDeploy) words.push('failing', 'failed', 'failure');
   if (hasFailedDeploy) words.push('deploy');
   if (instance.isOnDeadMember) words.push('dead');
-  if (getsClients(instance)) words.push('active');
+  if (showsRoles && getsClients(instance)) words.push('active');
   if (stale) words.push('stale');
   return words.filter(Boolean);
 }

@@ -245,6 +245,14 @@ class Services(ServiceTest):
             self.until_lines(*web, *db)
             until("the failure is in view", lambda: self.is_in_view(".instance"))
 
+    def test_filter_finds_no_hidden_role(self) -> None:
+        a = self.agent("a")
+        a.swim("service", "add", "db", "--port=1")
+        a.swim("service", "add", "web-client", "--port=2")
+        self.open(a)
+        self.one("#service-filter").send_keys("client")
+        self.until_lines("web-client 1 of 1 healthy", "passing a 127.0.0.1:2")
+
     def test_url_of_the_services_says_that_there_are_none(self) -> None:
         self.driver.get(f"{self.agent('a').url}#services")
         until("it says so", lambda: self.one("#no-services").text == "No services yet.")

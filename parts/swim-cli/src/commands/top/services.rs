@@ -45,7 +45,9 @@ impl Services {
     fn select(&mut self, filter: &str, selected: Option<InstanceText>) {
         let words: Vec<_> = filter.split_whitespace().map(str::to_lowercase).collect();
         let all = &self.all;
-        self.rows = (0..all.len()).filter(|&row| matches(&all[row].instance, &words)).collect();
+        self.rows = (0..all.len())
+            .filter(|&row| matches(&all[row].instance, &words, self.has_roles))
+            .collect();
         let place = selected.and_then(|InstanceText { member, id, .. }| {
             let mut shown = self.rows.iter().map(|&row| &all[row].instance);
             shown.position(|it| it.member == member && it.id == id)
@@ -80,12 +82,13 @@ impl Services {
     }
 }
 
-/// Whether all `words`, in lower case, occur in the fields of an instance.
-fn matches(instance: &InstanceText, words: &[String]) -> bool {
+/// Whether all `words`, in lower case, occur in the shown fields of an instance.
+fn matches(instance: &InstanceText, words: &[String], has_roles: bool) -> bool {
     if words.is_empty() {
         return true;
     }
     let InstanceText { service, id, member, address, status, tags, role, reason, .. } = instance;
+    let role = if has_roles { role.as_str() } else { "" };
     let text =
         format!("{service} {id} {member} {address} {status} {tags} {role} {reason}").to_lowercase();
     words.iter().all(|word| text.contains(word.as_str()))
