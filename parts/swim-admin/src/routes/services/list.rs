@@ -255,7 +255,8 @@ fn to_body(
 ) -> impl FnMut(Listing) -> InstanceBody + Clone + Send + use<> {
     let (agent, avoided) = (admin.node.name().to_owned(), catalog.avoided(service));
     let stale_members = catalog.stale_members(None);
-    let (mut roles, failed_deploys) = (catalog.roles(tags), catalog.hosts_of_failed_deploys());
+    // The search for failed deploys visits all members, and most lists do not need it.
+    let (mut roles, mut failed_deploys) = (catalog.roles(tags), None);
     move |listing| {
         let mut instance = listing.info();
         let status = instance.status.as_str();
@@ -269,7 +270,9 @@ fn to_body(
         let (priority, avoided) = (instance.shown_priority(), avoided.map(ToString::to_string));
         let role = roles.of(&listing).map(|it| it.as_str().to_owned());
         let failed_deploy = instance.status == Status::Maintenance
-            && failed_deploys.contains(&(instance.service.clone(), instance.member.clone()));
+            && failed_deploys
+                .get_or_insert_with(|| catalog.hosts_of_failed_deploys())
+                .contains(&(instance.service.clone(), instance.member.clone()));
         InstanceBody { instance, priority, checks, avoided, stale, role, failed_deploy }
     }
 }
