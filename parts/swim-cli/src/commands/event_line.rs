@@ -30,6 +30,26 @@ pub(crate) struct EventLine {
     pub(crate) lost_instances: Option<(String, usize)>,
 }
 
+/// Describes a query that `swim deploy` has sent.
+#[cfg(feature = "catalog")]
+fn deploy_details(query: &swim_admin::routes::events::UserEventBody) -> Option<String> {
+    use swim_catalog::internal::deploy::{DeployAction, DeployOrder};
+
+    if query.kind != "query" || query.name != DeployOrder::QUERY {
+        return None;
+    }
+    let order = DeployOrder::decode(query.payload.payload.as_ref()?.as_bytes()).ok()?;
+    let action = match order.action {
+        DeployAction::Step { .. } => "begins a batch",
+        DeployAction::Record => "records the version",
+        DeployAction::Stop => "has stopped",
+        DeployAction::Finish { .. } => "has finished",
+    };
+    let DeployOrder { service, version, user, .. } = order;
+    let details = format!("{service} {version}  by {user}@{}: {action}", query.origin);
+    Some(printable(&details).into_owned())
+}
+
 impl EventLine {
     pub(crate) fn new(time: Option<&str>, kind: &str, details: String) -> Self {
         let (time, kind) =
@@ -55,6 +75,10 @@ impl EventLine {
         })?;
         Ok(match body {
             StreamBody::Event(it) => member_line(&it),
+            #[cfg(feature = "catalog")]
+            StreamBody::User(it) if let Some(details) = deploy_details(&it) => {
+                Self::new(Some(&it.time), "deploy", details)
+            }
             StreamBody::User(it) => {
                 let (name, origin) = (printable(&it.name), printable(&it.origin));
                 let payload = match it.payload_left_out {
@@ -216,6 +240,16 @@ mod tests {
             line,
             "T  died       n\\n2  127.0.0.1:1  suspect -> dead by n1 (suspicion_expired)"
         );
+    }
+
+    #[cfg(feature = "catalog")]
+    #[test]
+    fn deploy_names_its_version_and_user() {
+        let order = r#"{"service":"web","version":"v2","user":"ana","run":1,"action":"stop"}"#;
+        let data = serde_json::json!({"type": "query", "name": "swim.deploy", "payload": order,
+            "origin": "lb", "ltime": "1", "time": "T"});
+        let line = anstream::adapter::strip_str(&to_text(&data.to_string()).unwrap()).to_string();
+        assert_eq!(line, "T  deploy     web v2  by ana@lb: has stopped");
     }
 
     #[test]
