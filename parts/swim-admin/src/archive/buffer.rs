@@ -45,12 +45,22 @@ pub(super) struct Buffer<T> {
     bytes: usize,
     /// The latest dropped event of all subjects that have no queue any more.
     last_dropped: Option<Mark>,
+    /// The same without routine events, which some views leave out anyway.
+    last_notable_dropped: Option<Mark>,
 }
 
 impl<T> Buffer<T> {
     pub(super) fn new(capacity: usize) -> Self {
         let (entries, queues, heavy) = Default::default();
-        Self { capacity, entries, queues, heavy, bytes: 0, last_dropped: None }
+        Self {
+            capacity,
+            entries,
+            queues,
+            heavy,
+            bytes: 0,
+            last_dropped: None,
+            last_notable_dropped: None,
+        }
     }
 
     /// Adds an event that carries this many bytes. Positions must grow. O(log n).
@@ -83,6 +93,9 @@ impl<T> Buffer<T> {
         if count == 0 {
             self.queues.remove(&subject);
             self.last_dropped = Some(entry.mark);
+            if !subject.is_routine {
+                self.last_notable_dropped = Some(entry.mark);
+            }
         } else if queue.positions.capacity() > 4 * count {
             queue.positions.shrink_to(2 * count);
         }
@@ -109,7 +122,9 @@ impl<T> Buffer<T> {
             .queues
             .iter()
             .filter_map(|(subject, queue)| queue.last_dropped.filter(|_| filter.matches(subject)));
-        marks.chain(self.last_dropped).max_by_key(|mark| mark.position)
+        let others =
+            if filter.skips_routine { self.last_notable_dropped } else { self.last_dropped };
+        marks.chain(others).max_by_key(|mark| mark.position)
     }
 }
 
@@ -144,6 +159,20 @@ mod tests {
         let buffer = filled(members, 0);
         assert_eq!((kept(&buffer, "new").0, kept(&buffer, "n0")), (SHARE, (0, Some(931))));
         assert_eq!((buffer.entries.len(), buffer.queues.len()), (100, 69));
+    }
+
+    #[test]
+    fn dropped_first_joins_are_no_notable_gap() {
+        let (mut buffer, at) = (Buffer::new(1), Moment::now());
+        for position in 0..2 {
+            let subject =
+                Subject { member: position.to_string(), is_routine: true, ..Subject::default() };
+            buffer.push(Mark { position, at }, subject, (), 0);
+        }
+        for skips_routine in [false, true] {
+            let filter = Filter { skips_routine, ..Filter::default() };
+            assert_eq!(buffer.last_dropped(&filter).is_none(), skips_routine);
+        }
     }
 
     #[test]

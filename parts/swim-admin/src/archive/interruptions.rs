@@ -10,16 +10,14 @@ use super::completeness::{GapBody, Moment};
 const MAX_LISTED: usize = 8;
 /// A shorter join is a part of each start, and a smaller step of the clock is no sleep.
 const NOTABLE: Duration = Duration::from_secs(2);
-/// Two samples of one pause give times that differ by less than this.
-const TOLERANCE: Duration = Duration::from_millis(500);
 
 /// The state of the node at one moment.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Sample {
     is_joining: bool,
     isolated_for: Option<Duration>,
-    /// The duration of the last pause, and the time since its end.
-    pause: Option<(Duration, Duration)>,
+    /// The number of the last pause, its duration, and the time since its end.
+    pause: Option<(u32, Duration, Duration)>,
 }
 
 impl From<&Info> for Sample {
@@ -27,7 +25,7 @@ impl From<&Info> for Sample {
         Self {
             is_joining: !info.joined,
             isolated_for: info.isolation.map(|it| it.lasted),
-            pause: info.standstill.map(|it| (it.lasted, it.ago)),
+            pause: info.standstill.map(|it| (it.count, it.lasted, it.ago)),
         }
     }
 }
@@ -46,13 +44,13 @@ pub(super) struct Interruptions {
     /// The cause and the start of the one that lasts.
     current: Option<(&'static str, Moment)>,
     last_sample: Moment,
-    last_pause_end: Moment,
+    pause_count: u32,
     start: Moment,
 }
 
 impl Interruptions {
     pub(super) fn new(start: Moment) -> Self {
-        Self { ended: Vec::new(), current: None, last_sample: start, last_pause_end: start, start }
+        Self { ended: Vec::new(), current: None, last_sample: start, pause_count: 0, start }
     }
 
     /// Returns true if the gaps have changed.
@@ -63,12 +61,15 @@ impl Interruptions {
         if now.time.duration_since(before.time).is_ok_and(|it| it > before.age(now) + NOTABLE) {
             ended.push(Interruption { cause: "suspended", from: before, until: now });
         }
-        if let Some((lasted, ago)) = sample.pause
-            && self.last_pause_end.age(now) > ago + TOLERANCE
+        if let Some((count, lasted, ago)) = sample.pause
+            && count > self.pause_count
         {
             let until = now.earlier(ago);
-            self.last_pause_end = until;
-            ended.push(Interruption { cause: "paused", from: until.earlier(lasted), until });
+            // The node keeps only its last pause.
+            let is_only_one = count == self.pause_count + 1;
+            let from = if is_only_one { until.earlier(lasted) } else { before };
+            self.pause_count = count;
+            ended.push(Interruption { cause: "paused", from, until });
         }
         let current = match sample.isolated_for {
             Some(lasted) => Some(("isolated", now.earlier(lasted))),
@@ -144,13 +145,29 @@ mod tests {
     fn many_pauses_are_merged_and_stay_covered() {
         let start = Moment::now();
         let mut all = Interruptions::new(start);
-        let paused = |ago| Sample { pause: Some((2 * SECOND, SECOND * ago)), ..Sample::default() };
-        for number in 1..=100 {
-            assert!(all.observe(paused(0), start.later(10 * number)));
-            assert!(!all.observe(paused(5), start.later(10 * number + 5)));
+        let paused = |count, ago| Sample {
+            pause: Some((count, 2 * SECOND, SECOND * ago)),
+            ..Sample::default()
+        };
+        for count in 1..=100 {
+            let number = u64::from(count);
+            assert!(all.observe(paused(count, 0), start.later(10 * number)));
+            assert!(!all.observe(paused(count, 5), start.later(10 * number + 5)));
         }
         let gaps = gaps(&all, start.later(1_005));
         assert_eq!((gaps.len(), &*gaps[0]), (MAX_LISTED, "paused 997 Some(75)"));
+    }
+
+    #[test]
+    fn unseen_pause_is_covered() {
+        let start = Moment::now();
+        let mut all = Interruptions::new(start);
+        all.observe(Sample::default(), start.later(10));
+        all.observe(
+            Sample { pause: Some((2, SECOND, SECOND)), ..Sample::default() },
+            start.later(16),
+        );
+        assert_eq!(gaps(&all, start.later(20)), ["paused 10 Some(5)"]);
     }
 
     #[test]

@@ -29,7 +29,7 @@ const BATCH: usize = 1_024;
 
 /// Returns the most events of a type that are stored. One takes about 500 bytes.
 fn capacity(event_type: &str) -> usize {
-    if matches!(event_type, "died" | SERVICE) { 4_096 } else { 512 }
+    if matches!(event_type, "died" | "joined" | SERVICE) { 4_096 } else { 512 }
 }
 
 #[derive(Debug)]
