@@ -25,8 +25,8 @@ use crate::util::panics::catch;
 /// # }
 /// ```
 ///
-/// A member takes work once a quorum has answered it, after its call or the end of its standby. That
-/// takes one round trip. Four answers are enough in any group.
+/// A member takes work once a quorum has answered it, after its call or the end of its standby.
+/// That usually takes one round trip. Four answers are enough in any group.
 ///
 /// The callers count for the quorum, also in [standby](crate::Node::set_standby). A group without a
 /// name also counts members in standby that make no call, unless they are observers or make a

@@ -1,11 +1,11 @@
-//! Keeps work from a call until a quorum of its group has received the node's offer.
+//! Keeps work from a call until a quorum of its group has answered the node since its offer.
 //!
 //! A node *offers* to work while its record has the call, is out of standby, and passes the filter.
 //! The owners give up their work only when they receive that record. A node that has just been cut
 //! off still lists them as alive, so it would take work that they go on with.
 //!
 //! The node therefore sends its record with a probe, and waits for the acks. That usually takes one
-//! round trip.
+//! round trip. An ack shows only that a path works. If the record is lost, gossip brings it soon.
 
 use std::time::Duration;
 
