@@ -140,6 +140,7 @@ export function eventMark(event) {
 const GAPS = {
   joining: 'The agent had not joined',
   isolated: 'The agent received nothing from other members',
+  stale: 'The agent may have been cut off from some members',
   suspended: 'The host slept, or its clock jumped,',
 };
 
@@ -153,7 +154,7 @@ function describeGap({ cause, event_type: type, from, until }) {
 export function completenessText({ since, is_start: isStart, gaps }) {
   const start = `Complete since ${format.clock(since.time)}${isStart ? ', when the agent started' : ''}`;
   return [`${start}${gaps.length > 0 ? ', with gaps' : ''}.`, ...gaps.map(describeGap),
-    'The agent\'s log has older deaths and outages.'].join(' ');
+    'Any older deaths and outages are in the agent\'s log.'].join(' ');
 }
 
 /**

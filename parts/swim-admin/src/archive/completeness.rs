@@ -21,9 +21,10 @@ pub struct CompletenessBody {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "HistoryGap")]
 pub struct GapBody {
-    /// `dropped` if events exceed a limit. Otherwise the agent was `joining`, `isolated`, `paused`
-    /// or `suspended`, or was `interrupted` in several of these ways. A clock that is set forward
-    /// looks like a suspended host.
+    /// `dropped` if events exceed a limit, and `stale` if the agent's answers were marked so, as in
+    /// a partition. Otherwise the agent was `joining`, `isolated`, `paused` or `suspended`, or was
+    /// `interrupted` in several of these ways. A clock that is set forward looks like a suspended
+    /// host.
     pub cause: String,
     /// The type of the dropped events. `null` if the gap is in all types.
     pub event_type: Option<String>,

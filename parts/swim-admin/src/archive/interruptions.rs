@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use swim_cluster::Node;
 use swim_cluster::diagnostics::Info;
 
 use super::completeness::{GapBody, Moment};
@@ -16,18 +17,36 @@ const NOTABLE: Duration = Duration::from_secs(2);
 pub(super) struct Sample {
     is_joining: bool,
     isolated_for: Option<Duration>,
+    /// The time for which its answers have been stale, as in a partition.
+    stale_for: Option<Duration>,
     /// The number of the last pause, its duration, and the time since its end.
     pause: Option<(u32, Duration, Duration)>,
 }
 
-impl From<&Info> for Sample {
-    fn from(info: &Info) -> Self {
+impl Sample {
+    pub(super) fn new(node: &Node, info: &Info) -> Self {
         Self {
             is_joining: !info.joined,
             isolated_for: info.isolation.map(|it| it.lasted),
+            stale_for: stale_for(node),
             pause: info.standstill.map(|it| (it.count, it.lasted, it.ago)),
         }
     }
+}
+
+#[cfg(feature = "kv")]
+fn stale_for(node: &Node) -> Option<Duration> {
+    /// The keys of a member count as stale after 10 s, and a sample can be 5 s late.
+    const STALE_KEYS_TIME: Duration = Duration::from_secs(15);
+
+    let kv = node.kv();
+    let in_doubt_for = kv.views().borrow().progress.doubt.as_ref().map(|it| it.since.elapsed());
+    in_doubt_for.or_else(|| (!kv.stale_members().is_empty()).then_some(STALE_KEYS_TIME))
+}
+
+#[cfg(not(feature = "kv"))]
+fn stale_for(_: &Node) -> Option<Duration> {
+    None
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -76,7 +95,10 @@ impl Interruptions {
             None if sample.is_joining && self.start.age(now) > NOTABLE => {
                 Some(("joining", self.start))
             }
-            None => None,
+            None => {
+                let lasted = sample.stale_for.filter(|it| *it > NOTABLE);
+                lasted.map(|lasted| ("stale", now.earlier(lasted)))
+            }
         };
         let is_new = current.map(|it| it.0) != self.current.map(|it| it.0);
         if is_new && let Some((cause, from)) = std::mem::replace(&mut self.current, current) {
@@ -156,6 +178,17 @@ mod tests {
         }
         let gaps = gaps(&all, start.later(1_005));
         assert_eq!((gaps.len(), &*gaps[0]), (MAX_LISTED, "paused 997 Some(75)"));
+    }
+
+    #[test]
+    fn partition_is_a_gap() {
+        let start = Moment::now();
+        let mut all = Interruptions::new(start);
+        let stale = |seconds| Sample { stale_for: Some(SECOND * seconds), ..Sample::default() };
+        assert!(!all.observe(stale(1), start.later(1)));
+        assert!(all.observe(stale(4), start.later(24)));
+        all.observe(Sample::default(), start.later(40));
+        assert_eq!(gaps(&all, start.later(50)), ["stale 30 Some(10)"]);
     }
 
     #[test]

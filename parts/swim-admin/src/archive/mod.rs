@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use crate::service_events::{ServiceEventBody, ServiceEvents, ServiceReader};
 use buffer::{Buffer, Mark};
 use completeness::{CompletenessBody, GapBody, Moment};
-use interruptions::Interruptions;
+use interruptions::{Interruptions, Sample};
 use subject::{Filter, SERVICE, Subject};
 
 /// Most events that are stored in one step, because the protocol may run on this thread.
@@ -221,8 +221,9 @@ impl Archive {
     }
 
     /// Notes interruptions. It must be called every few seconds.
-    pub(crate) fn observe(&self, info: &Info) {
-        if lock(&self.recorder).store.interruptions.observe(info.into(), Moment::now()) {
+    pub(crate) fn observe(&self, node: &Node, info: &Info) {
+        let sample = Sample::new(node, info);
+        if lock(&self.recorder).store.interruptions.observe(sample, Moment::now()) {
             self.interrupted.send_replace(());
         }
     }
@@ -230,7 +231,7 @@ impl Archive {
     /// Does the same now, so that an answer has the pause from which the agent has just resumed.
     pub(crate) async fn observe_node(&self, node: &Node) {
         if let Ok(info) = node.info().await {
-            self.observe(&info);
+            self.observe(node, &info);
         }
     }
 

@@ -137,7 +137,7 @@ pub(crate) async fn record_samples(node: Node, series: Arc<Series>, archive: Arc
     loop {
         ticks.tick().await;
         let Ok(info) = node.info().await else { return };
-        archive.observe(&info);
+        archive.observe(&node, &info);
         if let Some(before) = before {
             series.push(sample(&before, &info));
         }

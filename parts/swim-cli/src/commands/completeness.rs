@@ -24,7 +24,7 @@ pub(crate) fn lines(
         lines.push(format!("  {} {time}", cause(gap)));
     }
     if body.is_start || body.gaps.iter().any(|gap| gap.cause == GapBody::DROPPED) {
-        lines.push("the agent's log has older deaths and outages".to_owned());
+        lines.push("any older deaths and outages are in the agent's log".to_owned());
     }
     lines
 }
@@ -36,6 +36,7 @@ fn cause(gap: &GapBody) -> String {
         (GapBody::DROPPED, None) => "events are missing".to_owned(),
         ("joining", _) => "the agent had not joined".to_owned(),
         ("isolated", _) => "the agent received nothing from other members".to_owned(),
+        ("stale", _) => "the agent may have been cut off from some members".to_owned(),
         ("suspended", _) => "the host slept, or its clock jumped,".to_owned(),
         (other, _) => format!("the agent was {}", printable(other)),
     }
@@ -56,7 +57,7 @@ mod tests {
             "complete since T0 (1m 1s ago), when the agent started, except:",
             "  \"user\" events are missing until T1 (9s ago)",
             "  the agent received nothing from other members from T2 (5s ago) until now",
-            "the agent's log has older deaths and outages",
+            "any older deaths and outages are in the agent's log",
         ];
         assert_eq!(super::with_ages(&serde_json::from_value(body).unwrap()), expected);
     }
