@@ -20,6 +20,8 @@ const START_TIME: Duration = Duration::from_secs(60);
 const GONE_RETENTION: Duration = Duration::from_hours(24);
 /// Limit of the entries of services that are up or gone. All others are in the index too.
 const MAX_SETTLED: usize = 4_096;
+/// Time after a pause in which a change may be an old one.
+const CATCH_UP_TIME: Duration = Duration::from_secs(5);
 /// A smaller difference between the two clocks is not worth a remark.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
@@ -44,6 +46,8 @@ pub(super) struct Outage {
     pub(super) has_known_start: bool,
     /// Whether clients have got unreachable instances all the time.
     pub(super) was_only_unreachable: bool,
+    /// Whether this member has been in doubt during it.
+    was_in_doubt: bool,
     /// Whether an earlier line has reported it.
     pub(super) is_reported: bool,
 }
@@ -95,9 +99,29 @@ impl Outage {
     }
 }
 
+impl Report {
+    /// Adds a doubt if this member may have seen the start or the end of the outage late. Its last
+    /// pause has ended `since_pause` ago.
+    pub(super) fn qualify(&mut self, since_pause: Option<Duration>) {
+        let Some(outage) = self.outage.as_ref().filter(|it| !it.was_only_unreachable) else {
+            return;
+        };
+        let since_end = if self.condition.state == State::Up { self.delay } else { Duration::ZERO };
+        let since_start = outage.lasted + since_end;
+        let why = if outage.was_in_doubt {
+            "the times may be wrong, because this agent may have been cut off"
+        } else if since_pause.is_some_and(|it| it <= since_start + CATCH_UP_TIME) {
+            "the times may be wrong, because this agent was paused"
+        } else {
+            return;
+        };
+        self.condition.doubt.get_or_insert_with(|| why.to_owned());
+    }
+}
+
 impl Entry {
     fn follow_outage(&mut self, has_known_start: bool, now: Moment) {
-        let Condition { state, fault, .. } = &self.condition;
+        let Condition { state, fault, doubt } = &self.condition;
         if *state == State::Up {
             let Some((outage, start)) = self.open.take() else { return };
             let is_start = outage.fault.as_ref().is_some_and(|it| it.cause == Cause::Starting);
@@ -116,11 +140,13 @@ impl Entry {
                 lasted_by_system: None,
                 has_known_start,
                 was_only_unreachable: true,
+                was_in_doubt: false,
                 is_reported: false,
             };
             (outage, now)
         });
         outage.was_only_unreachable &= *state == State::Unreachable;
+        outage.was_in_doubt |= doubt.is_some();
     }
 
     fn take_report(&mut self, service: Arc<str>, now: Moment) -> Report {
@@ -266,6 +292,27 @@ mod tests {
         assert_eq!(ledger.entries.len(), MAX_SETTLED);
         ledger.take_due(Moment { instant: now.instant + GONE_RETENTION, ..now });
         assert_eq!((ledger.entries.len(), ledger.settled.len()), (0, 0));
+    }
+
+    #[test]
+    fn last_line_keeps_a_doubt_about_its_times() {
+        let (now, minute) = (start(), Duration::from_mins(1));
+        let end = Moment { instant: now.instant + minute, system: now.system + minute };
+        for (doubt, since_pause, expected) in [
+            (Some("cut off"), None, Some("cut off")),
+            (None, Some(minute + CATCH_UP_TIME), Some("paused")),
+            (None, Some(2 * minute), None),
+        ] {
+            let mut ledger = Ledger::default();
+            let down = Condition { doubt: doubt.map(str::to_owned), ..condition(State::Down) };
+            ledger.update("web", down, false, now);
+            ledger.update("web", condition(State::Up), false, end);
+            let mut report = ledger.take_due(end).remove(0);
+            report.qualify(since_pause);
+            let doubt = report.condition.doubt;
+            assert_eq!(doubt.is_some(), expected.is_some(), "{doubt:?}");
+            assert!(doubt.unwrap_or_default().ends_with(expected.unwrap_or_default()));
+        }
     }
 
     #[test]

@@ -14,12 +14,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use swim_cluster::Node;
 use swim_cluster::internal::Cause as DoubtCause;
 use swim_kv::internal::{Comparison, SharedList};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use self::condition::{Cause, Condition};
+use self::condition::{Cause, Condition, State};
 use self::ledger::{Ledger, Moment};
 use crate::view::index::Index;
 use crate::view::listing::{Listing, Listings};
@@ -27,6 +28,8 @@ use crate::view::listing::{Listing, Listings};
 /// The pause after each line, for up to [`lines::MAX_SINGLE_LINES`] at once. Changes collect
 /// meanwhile, so that many of them become a summary.
 const PAUSE: Duration = Duration::from_secs(1);
+/// A shorter pause of this member hardly changes a duration.
+const NOTABLE_PAUSE: Duration = Duration::from_secs(2);
 /// Interval of the looks at changes that the index does not announce.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time for which a dead member that returns may lack its instances, before they count as removed.
@@ -50,7 +53,7 @@ fn now() -> Moment {
 }
 
 /// Logs until the catalog ends, or the future is dropped.
-pub(super) async fn run(mut index: watch::Receiver<Index>) {
+pub(super) async fn run(node: Node, mut index: watch::Receiver<Index>) {
     // A service may lack its healthy instances until the first fetch is over.
     if index.wait_for(Index::has_copy).await.is_err() {
         return;
@@ -59,8 +62,12 @@ pub(super) async fn run(mut index: watch::Receiver<Index>) {
     loop {
         let (now, is_isolated) = (now(), index.borrow().is_isolated);
         log.follow(&index.borrow_and_update(), now);
-        if now.instant >= quiet_until {
-            let written = lines::log(&log.ledger.take_due(now));
+        if log.ledger.next_due().is_some_and(|due| due.max(quiet_until) <= now.instant) {
+            let pause = node.info().await.ok().and_then(|info| info.standstill);
+            let since_pause = pause.filter(|it| it.lasted >= NOTABLE_PAUSE).map(|it| it.ago);
+            let mut reports = log.ledger.take_due(now);
+            reports.iter_mut().for_each(|report| report.qualify(since_pause));
+            let written = lines::log(&reports);
             quiet_until = now.instant + PAUSE * written.min(lines::MAX_SINGLE_LINES) as u32;
         }
         // A death changes no answer of an isolated member, and so wakes no reader of the index.
@@ -135,7 +142,10 @@ impl OutageLog {
         let before = self.ledger.condition(service);
         let condition = Condition::read(index, service, before, changed);
         let was_dead = before.and_then(Condition::cause) == Some(Cause::Dead);
-        if was_dead && condition.cause() == Some(Cause::Removed) {
+        let member_of = |it: &Condition| it.fault.as_ref().map(|fault| fault.member.clone());
+        let blames_other =
+            condition.state == State::Down && member_of(&condition) != before.and_then(member_of);
+        if was_dead && (blames_other || condition.cause() == Some(Cause::Removed)) {
             let end = self.awaited.entry(service.into()).or_insert(now.instant + KEYS_TIME);
             if now.instant < *end {
                 return;

@@ -142,6 +142,20 @@ async fn new_cause_of_an_outage_is_logged() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn returning_primary_blames_no_failed_backup() {
+    let (network, members, lines) = cluster().await;
+    add(&members[2], "web").await;
+    fail(&members[2], "web");
+    lines.after(5).await;
+    members[1].node().abort().await;
+    assert_line(&lines.after(30).await, &["is down", "its member is dead; member: n2"]);
+    let restarted = member(&network, 2, 2).await;
+    assert_eq!(lines.after(5).await, [""; 0]);
+    add(&restarted, "web").await;
+    assert_line(&lines.after(5).await, &["is back", "member: n2"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn service_without_instances_is_gone() {
     let (network, members, lines) = cluster().await;
     members[1].deregister("web").await.unwrap();
