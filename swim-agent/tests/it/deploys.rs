@@ -314,6 +314,25 @@ fn bystander_logs_each_run_once() {
 }
 
 #[test]
+fn bystander_logs_a_stopped_and_a_killed_step() {
+    let site = Site::new("deploy-bystander-ends");
+    let [mut a] = site.hosts(["a"], AT_ONCE);
+    let bystander = Agent::join("c", &a);
+    until_records(&bystander, &["//none"]);
+    let version = format!("{}; echo v2", shell_until("[ -e go ]"));
+    let mut run = Process::start(a.command(&["deploy", "web", &version]));
+    bystander.until_log("deploy has begun");
+    run.signal(Signal::TERM);
+    run.wait();
+    bystander.until_log("deploy has stopped service=web member=a");
+    a.process.signal(Signal::KILL);
+    a.process.wait();
+    touch(&site.path("go"));
+    let _a = site.start("a", &[]);
+    bystander.until_log("deploy has failed service=web");
+}
+
+#[test]
 fn signal_spares_a_host_before_its_command() {
     let site = Site::new("deploy-hangup");
     let [a] = site.hosts(["a"], "drain_wait = '10m'");
