@@ -316,11 +316,11 @@ fn bystander_logs_each_run_once() {
 #[test]
 fn bystander_logs_a_stopped_and_a_killed_step() {
     let site = Site::new("deploy-bystander-ends");
-    let [mut a] = site.hosts(["a"], AT_ONCE);
-    let bystander = Agent::join("c", &a);
-    until_records(&bystander, &["//none"]);
+    let [mut a, bystander] = site.hosts(["a", "b"], AT_ONCE);
+    until_records(&bystander, &["//none"; 2]);
+    until_records(&a, &["//none"; 2]);
     let version = format!("{}; echo v2", shell_until("[ -e go ]"));
-    let mut run = Process::start(a.command(&["deploy", "web", &version]));
+    let mut run = Process::start(a.command(&["deploy", "web", &version, "--member=a"]));
     bystander.until_log("deploy has begun");
     run.signal(Signal::TERM);
     run.wait();
