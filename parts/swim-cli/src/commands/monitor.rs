@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use swim_admin::routes::events::MAX_SINCE_MS;
 use swim_admin::routes::events::past::HistoryEndBody;
 use swim_admin::routes::info::InfoBody;
 use swim_admin::time::millis;
@@ -112,7 +113,8 @@ fn open_selection<'a>(args: &'a Args, info: &InfoBody) -> Result<impl Lines + us
     let mut query = vec![("services", true.to_string())];
     match args.since {
         Some(since) => {
-            query.extend([("since_ms", millis(since).to_string()), ("once", true.to_string())]);
+            let since_ms = millis(since).min(MAX_SINCE_MS);
+            query.extend([("since_ms", since_ms.to_string()), ("once", true.to_string())]);
         }
         None => query.push(("backlog", args.backlog.to_string())),
     }

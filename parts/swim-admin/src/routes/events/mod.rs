@@ -35,6 +35,9 @@ use past::{HistoryEndBody, PastEvents};
 /// Header in which a client that reconnects names the last event that it has received.
 const LAST_EVENT_ID: &str = "last-event-id";
 
+/// The highest `since_ms`, which selects all stored events. JSON's numbers are exact up to here.
+pub const MAX_SINCE_MS: u64 = (1 << 53) - 1;
+
 /// The query of `GET /v1/events`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -53,6 +56,7 @@ pub struct EventsQuery {
     pub once: bool,
     /// Begins with the events of the last milliseconds, and then a `history` that says which are
     /// missing. Each type is stored apart, so that user events displace no death.
+    #[schemars(range(max = MAX_SINCE_MS))]
     pub since_ms: Option<u64>,
     /// Selects the events of this member and of its instances, and those that it has sent.
     pub member: Option<String>,
@@ -199,6 +203,10 @@ pub(crate) async fn events(
     if backlog > EventStream::KEPT {
         let kept = EventStream::KEPT;
         let message = format!("backlog: {backlog} is above the maximum of {kept}");
+        return Err(ApiError::bad_request(message));
+    }
+    if let Some(since) = query.since_ms.filter(|it| *it > MAX_SINCE_MS) {
+        let message = format!("since_ms: {since} is above the maximum of {MAX_SINCE_MS}");
         return Err(ApiError::bad_request(message));
     }
     let permit = admin.open_stream()?;

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use ratatui::crossterm::event::{self, Event, KeyEvent};
 use ratatui::crossterm::terminal::disable_raw_mode;
 use swim_admin::archive::completeness::CompletenessBody;
+use swim_admin::routes::events::MAX_SINCE_MS;
 use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::members::MembersBody;
 use swim_cluster::EventStream;
@@ -187,7 +188,7 @@ fn forward_events(
     let query = [
         ("backlog", BACKLOG.to_string()),
         ("services", true.to_string()),
-        ("since_ms", u64::MAX.to_string()),
+        ("since_ms", MAX_SINCE_MS.to_string()),
     ];
     let open = |query| client.get_lines("/v1/events", query, last_id.as_deref());
     let lines = match open(&query) {
