@@ -116,6 +116,9 @@ def shown(agent: Agent, version: str) -> dict[str, Any]:
     if is_since(version, "0.3.0"):
         own = {id: it for id, it in instances(agent).items() if it["member"] == agent.name}
         for instance in own.values():
+            # No file has these. The agent works them out, and 0.12.0 does not show them.
+            for computed in ("role", "failed_deploy"):
+                instance.pop(computed, None)
             checks = instance.get("checks", [])
             # The agent runs the other checks again, and their output can change with a release.
             if any(check["kind"] != "ttl" for check in checks):
