@@ -1,6 +1,6 @@
 //! The past events of the agent, for each view of history.
 //!
-//! The node and [`ServiceEvents`] have only their latest events, as sequences without holes. The
+//! The node and `ServiceEvents` have only their latest events, as sequences without holes. The
 //! archive reads both, and gives each type of event a buffer of its own. So user events or
 //! suspicions displace no death. Each answer says what it lacks.
 
