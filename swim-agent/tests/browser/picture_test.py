@@ -30,7 +30,7 @@ TEXT_CHUNK = b"iTXtDescription\0\0\0\0\0"
 
 # Returns the lines of the page, without the measurements and the events, which vary between runs.
 TEXT = """const varying = `.last-seen:is(td), .round-trip:is(td), .stream:is(td), .facts dd,
-        #events, .trends, .visually-hidden, .skip`;
+        #events, #events-complete, .trends, .visually-hidden, .skip`;
     const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
     const texts = [];
     while (walker.nextNode()) {

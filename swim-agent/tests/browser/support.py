@@ -122,6 +122,8 @@ class PageTest(unittest.TestCase):
     def tearDown(self):
         lines = [entry["message"] for entry in self.driver.get_log("browser")]
         self.driver.get("about:blank")
+        # The page has polled until now. Its last lines would count for the next test.
+        self.driver.get_log("browser")
         for agent in self.agents:
             agent.end()
         for line in lines:
