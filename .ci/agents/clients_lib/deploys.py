@@ -121,7 +121,9 @@ def run(lab: Lab, stack: contextlib.ExitStack, proxies: list[str]) -> None:
         start_client(lab, proxy)
         until_served(PORTS[proxy], "v41")
     loads = {proxy: stack.enter_context(Load(PORTS[proxy])) for proxy in proxies}
-    command = block("tasks/rolling-deploy", "swim deploy web v42\n") + " --batch=2"
+    record, command = block("tasks/rolling-deploy", "swim deploy web v42\n").splitlines()
+    sender.swim(*shlex.split(record, comments=True)[1:])
+    command += " --batch=2"
 
     broken = sender.run(*shlex.split(replaced(command, "v42", "broken"))[1:], limit=300)
     print(broken.stdout + broken.stderr, flush=True)
