@@ -113,7 +113,7 @@ struct Stop {
 pub(crate) struct Services {
     pub(crate) catalog: Catalog,
     checks: Stop,
-    _servers: Vec<Stop>,
+    servers: Vec<Stop>,
 }
 
 impl Services {
@@ -156,7 +156,12 @@ impl Services {
         runtime.spawn(boxed(swim_handlers::services::forward(catalog.clone(), changes)));
         runtime.spawn(catalog.log_outages());
         let servers = serve(node, &catalog, settings, ports, access, shares).map_err(failed)?;
-        Ok(Self { catalog, checks, _servers: servers })
+        Ok(Self { catalog, checks, servers })
+    }
+
+    /// Closes the ports of DNS and of Consul's API, so that their clients ask another agent.
+    pub(crate) fn close_ports(&mut self) {
+        self.servers.clear();
     }
 
     /// Stores the latest reports, and kills the commands of the checks.

@@ -45,6 +45,28 @@ fn answers_await_no_delayed_acknowledgement() {
     }
 }
 
+#[cfg(unix)]
+#[test]
+fn long_stop_closes_the_ports_of_clients() {
+    use crate::common::{directory, handler, shell_until, until};
+
+    let place = directory("listeners-stop");
+    let [dns, consul] = [free_port(), free_port()].map(|port| format!("127.0.0.1:{port}"));
+    let command = format!("echo > begun; {}; echo > ended", shell_until("[ -e go ]"));
+    let handler = handler("user", &place, &command);
+    let mut agent =
+        Agent::start("a", &["--dns-listen", &dns, "--consul-listen", &consul, &handler]);
+    agent.ok(&["event", "e"]);
+    until("it runs", || place.join("begun").exists());
+    agent.process.signal(rustix::process::Signal::TERM);
+    for address in [dns, consul] {
+        until("the port is closed", || TcpStream::connect(&address).is_err());
+    }
+    std::fs::write(place.join("go"), "").unwrap();
+    agent.process.wait();
+    assert!(place.join("ended").exists(), "the ports were open until the command was killed");
+}
+
 #[test]
 fn missing_address_among_several_is_a_problem() {
     let agent = Agent::start("a", &["--dns-listen", MISSING, "--dns-listen", "127.0.0.1:0"]);
