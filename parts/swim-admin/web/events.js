@@ -68,11 +68,11 @@ export function reasonElement({ type, name, by, reason, changed, old_address: ol
   const parts = [changes.length > 0 ? changes.join(', ')
     : REASONS[cause] ?? printable(cause).replaceAll('_', ' ')];
   if (by !== null && by !== name) {
-    let verb = 'reported';
-    if (type === 'suspected' || (type === 'died' && !hasCrashed)) verb = 'suspected';
-    // If the agent refutes an accusation against itself, `by` is the accusing member.
-    else if (type === 'refuted' && isOwn && !oldAddress) verb = 'accused';
-    parts.push(`, ${verb} by `, el('bdi', {}, printable(by)));
+    let source = 'reported by';
+    if (type === 'suspected' || (type === 'died' && !hasCrashed)) source = 'suspected by';
+    // If the agent refutes an accusation against itself, `by` may have only passed it on.
+    else if (type === 'refuted' && isOwn && !oldAddress) source = 'accused via';
+    parts.push(`, ${source} `, el('bdi', {}, printable(by)));
   }
   return el('span', { class: 'reason' }, ...parts);
 }

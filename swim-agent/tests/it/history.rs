@@ -78,7 +78,7 @@ fn agent_remembers_suspicions_about_itself() {
     let info = b.json(&["info"]);
     assert!(info["standstill"]["lasted_ms"].as_u64().unwrap() >= 1_000, "{}", info["standstill"]);
     let words = b.ok(&["info"]);
-    assert!(words.contains("b accused by a"), "{words}");
+    assert!(words.contains("b accused via a"), "{words}");
     assert!(
         words.lines().any(|it| it.starts_with("last pause") && it.ends_with(" ago")),
         "{words}"
@@ -86,7 +86,7 @@ fn agent_remembers_suspicions_about_itself() {
     until("its log says so", || {
         let log = b.process.stderr();
         let warned = |it: &str| it.contains(" WARN ") && it.contains("this agent stood still for");
-        log.lines().any(warned) && log.contains("a reported this agent as suspect or dead")
+        log.lines().any(warned) && log.contains("a has sent a report that this agent is suspect")
     });
     let back = of_kind(&a.json(&["info", "b"]), "history", "joined");
     assert!(!back.is_empty(), "the return is in the history of a");

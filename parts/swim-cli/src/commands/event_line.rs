@@ -195,7 +195,7 @@ fn member_details(event: &EventBody, reader: Reader) -> String {
     }
     let by = match &event.by {
         _ if reader == Reader::Person => String::new(),
-        Some(by) if is_own_refutation(event) => format!(" accused by {}", printable(by)),
+        Some(by) if is_own_refutation(event) => format!(" accused via {}", printable(by)),
         Some(by) => format!(" by {}", printable(by)),
         None => String::new(),
     };

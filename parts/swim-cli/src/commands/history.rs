@@ -66,7 +66,7 @@ pub(crate) fn first_line(incident: &IncidentBody, agent: &str, reader: Reader) -
         kind = output::printable(&incident.kind),
         name = output::printable(&incident.name),
     );
-    // If the agent refutes an accusation against itself, `by` is the accusing member.
+    // If the agent refutes an accusation against itself, `by` may have only passed it on.
     let is_own_refutation =
         incident.kind == "refuted" && incident.old_address.is_none() && incident.name == agent;
     let mut source = String::new();
@@ -78,8 +78,8 @@ pub(crate) fn first_line(incident: &IncidentBody, agent: &str, reader: Reader) -
         if let (Reader::Person, Some(reason)) = (reader, &incident.reason) {
             source = cause::source(&incident.kind, reason, &by, is_own_refutation);
         } else {
-            let accused = if is_own_refutation { " accused" } else { "" };
-            let _ = write!(text, "{accused} by {by}");
+            let words = if is_own_refutation { "accused via" } else { "by" };
+            let _ = write!(text, " {words} {by}");
         }
     }
     if let Some(reason) = &incident.reason {

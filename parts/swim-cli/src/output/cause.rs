@@ -53,12 +53,12 @@ impl Reader {
 /// Returns the words after a cause that name its source, such as `, reported by n1`. `by` is
 /// escaped already. If the agent refutes an accusation against itself, `by` is the accuser.
 pub(crate) fn source(kind: &str, reason: &str, by: &str, is_own_refutation: bool) -> String {
-    let verb = match kind {
-        "suspected" | "died" if reason != "crashed" => "suspected",
-        _ if is_own_refutation => "accused",
-        _ => "reported",
+    let words = match kind {
+        "suspected" | "died" if reason != "crashed" => "suspected by",
+        _ if is_own_refutation => "accused via",
+        _ => "reported by",
     };
-    format!(", {verb} by {by}")
+    format!(", {words} {by}")
 }
 
 #[cfg(test)]
