@@ -453,7 +453,7 @@ fn name_outside_dns_gets_one_warning() {
     for (name, id) in [("plain", "a"), ("shop.api", "b"), (&long, "c")] {
         agent.ok(&["service", "add", name, "--id", id, "--port=80"]);
     }
-    agent.until_log(&long);
+    agent.until_log(&format!("DNS cannot find the service {long:?}"));
     assert_eq!(agent.process.stderr().matches("DNS cannot find").count(), 2);
 }
 
